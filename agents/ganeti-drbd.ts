@@ -1,6 +1,6 @@
 // The entry point of `ganeti-drbd`, which answers DRBD's fence-peer handler, and enables or disables it.
 
-import { runDrbdTask } from '../src/drbd/program.ts';
+import { runGanetiDrbdSubcommand } from '../src/drbd/program.ts';
 import { createRealEnv } from '../src/env/real.ts';
 
 /** Runs the DRBD task that the first argument names, and exits with 1 if the task fails. */
@@ -9,7 +9,7 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
 
-  const attempt = await runDrbdTask(env, task);
+  const attempt = await runGanetiDrbdSubcommand(env, task);
   if (attempt.kind === 'done') return;
 
   process.stderr.write(`${attempt.message}\n`);

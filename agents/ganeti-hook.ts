@@ -5,7 +5,7 @@ import project from '../package.json' with { type: 'json' };
 import type { Env } from '../src/env/env.ts';
 import { createRealEnv } from '../src/env/real.ts';
 import { readInstanceHookFacts } from '../src/instances/instance-hook.ts';
-import { decideIfOpcodeNeedsCheck } from '../src/instances/rules/instance-hook.ts';
+import { decideIfOpcodeNeedsSafetyCheck } from '../src/instances/rules/instance-hook.ts';
 
 /** The exit code that tells the scripts in agents/hooks to fail the hook. Node.js itself never uses it. */
 const EXIT_MESSAGE = 65;
@@ -35,7 +35,7 @@ async function runClusterHook(env: Env): Promise<void> {
 }
 
 async function runInstanceHook(env: Env, instance: string): Promise<void> {
-  const decision = decideIfOpcodeNeedsCheck(readInstanceHookFacts(env, instance));
+  const decision = decideIfOpcodeNeedsSafetyCheck(readInstanceHookFacts(env, instance));
   if (decision === 'pass') return;
 
   const { runOpcodeSafetyGate } = await import('../src/instances/gate.ts');

@@ -21,7 +21,7 @@ import type { MaintdStatusApiData } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
 import { Reason } from '../src/problems/codes.ts';
 import { advise } from '../src/problems/remedy.ts';
-import { publishProblems } from '../src/state/problems.ts';
+import { writeProblemFile } from '../src/state/problems.ts';
 
 /** The V8 flags that save memory in a process that mostly waits: no compilers, and no growing young heap. */
 const LOW_MEMORY_V8_FLAGS = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
@@ -123,7 +123,7 @@ function createHttp(
   let explanations: HttpAnswer | undefined;
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
     // The modules are loaded on demand, because many daemons never receive a request.
-    const { answerRequest, serveReasonCodesPage } = await import('../src/monitoring/http.ts');
+    const { handleHttpRequest, serveReasonCodesPage } = await import('../src/monitoring/http.ts');
     if (path === '/why') {
       explanations ??= serveReasonCodesPage(env.files);
       return explanations;
@@ -138,7 +138,7 @@ function createHttp(
     if (view === undefined) throw new Error('there was no pass yet');
 
     const showsReports = readSetting(readClusterTags(env.files), 'web.show-reports');
-    return answerRequest(path, { ...view, seen, showsReports }, env.clock.now());
+    return handleHttpRequest(path, { ...view, seen, showsReports }, env.clock.now());
   };
 
   const onLastingFailure = (reason: string, { host }: ListenAddress): void => {
@@ -162,7 +162,7 @@ function publishHttpProblem(env: Env, reason: string): void {
     'gnt-ha setup',
   );
 
-  publishProblems(
+  writeProblemFile(
     env,
     'own-web',
     [{ code: Reason.optionalDaemonSilent, topic: 'web', text, remedy }],

@@ -1,17 +1,17 @@
 // The entry point of the resource agent that runs the master role as a promotable clone.
 
-import { promotableActions } from '../src/ocf-actions/actions.ts';
+import { promotableAgentActions } from '../src/ocf-actions/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
 
 /** Runs one action of `ocf:ganeti:ganeti-master-promotable`. */
 export function main(args: readonly string[]): Promise<void> {
   const actions = {
-    ...promotableActions.actions,
+    ...promotableAgentActions.actions,
     'validate-all': async () => (await import('../src/ocf-actions/node.ts')).validateAll,
   };
 
   return runAgentProcess(
-    { name: 'ganeti-master-promotable', metadata: loadMetadata, ...promotableActions, actions },
+    { name: 'ganeti-master-promotable', metadata: loadMetadata, ...promotableAgentActions, actions },
     args,
   );
 }

@@ -4,8 +4,8 @@ import project from '../package.json' with { type: 'json' };
 import { createRealEnv } from '../src/env/real.ts';
 import { toAsciiJson } from '../src/ganeti/json.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
-import { answerFaultReportExchange } from '../src/incidents/report-store.ts';
-import { answerGuestsRequest } from '../src/instances/node-hook.ts';
+import { storeAndReturnFaultReports } from '../src/incidents/report-store.ts';
+import { handleGuestsHookRequest } from '../src/instances/node-hook.ts';
 
 /** Runs the task that the first argument names, and prints the answer that noded returns to the master. */
 export async function main([task = '']: readonly string[]): Promise<void> {
@@ -18,12 +18,12 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'repair':
       return printJson(await repairNode(env));
     case 'reports':
-      return printJson(answerFaultReportExchange(env));
+      return printJson(storeAndReturnFaultReports(env));
     case 'guests':
-      return printAnswer(await answerGuestsRequest(env));
+      return printAnswer(await handleGuestsHookRequest(env));
     case 'check': {
-      const { answerCheckRequest } = await import('../src/check/node-hook.ts');
-      return printAnswer(await answerCheckRequest(env, project.version));
+      const { reportFailoverReadiness } = await import('../src/check/node-hook.ts');
+      return printAnswer(await reportFailoverReadiness(env, project.version));
     }
     case 'logbook': {
       const { handleLogbookSyncRequest } = await import('../src/report/logbook.ts');

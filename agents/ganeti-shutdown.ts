@@ -1,7 +1,7 @@
 // The entry point of the program that systemd runs when it stops `ganeti-shutdown.service`.
 
 import { createRealEnv } from '../src/env/real.ts';
-import { prepareShutdown } from '../src/maintenance/shutdown.ts';
+import { prepareHostForShutdown } from '../src/maintenance/shutdown.ts';
 
 /** Prepares the cluster for the shutdown of this host, if the host is really shutting down. */
 export async function main(): Promise<void> {
@@ -12,5 +12,5 @@ export async function main(): Promise<void> {
   // An administrator or the removal of the package can also stop the unit, while the host stays up.
   const system = await env.run({ program: 'systemctl', args: ['is-system-running'], timeoutMs: 30_000 });
   const isShuttingDown = system.kind === 'exited' && system.stdout.trim() === 'stopping';
-  if (isShuttingDown) await prepareShutdown(env);
+  if (isShuttingDown) await prepareHostForShutdown(env);
 }

@@ -1,6 +1,6 @@
 // Generates the Grafana dashboard. It shows the health that ganeti-ha reports, and has no opinion of its own.
 
-import type { Health } from '../../src/health/rules/health.ts';
+import type { HealthLevel } from '../../src/health/rules/health.ts';
 import { ALL_FAILOVER_RISK_TEXTS } from '../../src/health/rules/instances.ts';
 import type { OPERATING_MODE_TEXTS } from '../../src/permissions/rules/observe-only.ts';
 
@@ -103,7 +103,7 @@ function timeline(title: string, legendFormat: string, { expr, looks = {} }: Fig
   };
 }
 
-const SEVERITIES: Looks<Health> = {
+const SEVERITIES: Looks<HealthLevel> = {
   ok: ['OK', 'green'],
   warning: ['WARNING', 'orange'],
   critical: ['CRITICAL', 'red'],

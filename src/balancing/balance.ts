@@ -9,7 +9,7 @@ import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
 import { checkRequirementsOnNodes, findUnmetRequirement } from '../ganeti/node-requirements.ts';
 import { runHbal } from '../permissions/jobs.ts';
 import type { RepairFacts, RepairInstance } from '../repair/facts.ts';
-import { groupOnlineNodes } from '../repair/rules/diagnose.ts';
+import { indexOnlineNodesByNodeGroup } from '../repair/rules/diagnose.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { type BalancingFacts, planBalancing } from './rules.ts';
 
@@ -94,7 +94,7 @@ async function listRestrictedInstances(
   { nodes, instances }: RepairFacts,
 ): Promise<readonly string[]> {
   const config = readInstancePlacementConfig(env);
-  const online = groupOnlineNodes(nodes);
+  const online = indexOnlineNodesByNodeGroup(nodes);
   const names = instances.map(({ name }) => name);
   const survey = await checkRequirementsOnNodes(env, config.value, [...online.values()].flat(), names);
 

@@ -3,10 +3,10 @@
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { formatTime } from '../env/format.ts';
 import { MAINTD_REASON_TRAIL_TEXT } from '../ganeti/job-preconditions.ts';
-import { isObservedHealthy } from '../instances/rules/health.ts';
+import { isInstanceObservedHealthy } from '../instances/rules/health.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairFacts, RepairInstance, RepairNode, RepairPlan } from '../repair/facts.ts';
-import { getStorageKind, groupOnlineNodes } from '../repair/rules/diagnose.ts';
+import { getStorageKind, indexOnlineNodesByNodeGroup } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { findEvacuationMode } from '../state/incident-tags.ts';
@@ -69,7 +69,7 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
 
   const { settings, facts } = input;
   const mayMove = createMoveCheck(input);
-  const online = groupOnlineNodes(facts.nodes);
+  const online = indexOnlineNodesByNodeGroup(facts.nodes);
   const byGroup = Map.groupBy(facts.instances, ({ primary }) => facts.nodes.get(primary)?.group ?? '');
 
   const runs: HbalRun[] = [];
@@ -114,7 +114,7 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
   // Wait while any instance is unhealthy. hbal knows only Ganeti's configuration, so it would migrate an
   // instance whose last migration is half done.
   const unhealthy = facts.instances.find(
-    ({ observed }) => !isObservedHealthy(observed.state.kind, observed.mirror),
+    ({ observed }) => !isInstanceObservedHealthy(observed.state.kind, observed.mirror),
   );
   if (unhealthy !== undefined) return `the nodes do not report ${unhealthy.name} as healthy`;
 

@@ -1,7 +1,7 @@
 // Simulates node failures with Pacemaker's scheduler for `gnt-ha check`, using few runs in a large cluster.
 
 import { findNode } from '../cluster/rules/node.ts';
-import { keepsQuorumWithout, listNodesThatMayBeOff } from '../cluster/rules/quorum.ts';
+import { keepsQuorumWithout, listNodesUnderMaintenance } from '../cluster/rules/quorum.ts';
 import type { NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
@@ -127,7 +127,7 @@ function findOnlineNodes({ snapshot }: CibFacts, nodes: readonly string[]): read
 }
 
 function hasQuorumWithout({ snapshot, votes }: CibFacts, failed: readonly string[]): boolean {
-  const gone = [...failed, ...listNodesThatMayBeOff(snapshot)];
+  const gone = [...failed, ...listNodesUnderMaintenance(snapshot)];
   return votes.kind === 'ok' && keepsQuorumWithout(votes.value, snapshot.cluster, gone);
 }
 

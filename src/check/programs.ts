@@ -1,7 +1,7 @@
 // Checks on a master candidate that the programs needed for a master failover can start.
 
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { GNT_CLUSTER_TEST_RUN_FILE } from '../env/paths.ts';
+import { LAST_GNT_CLUSTER_SMOKE_TEST_FILE } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
 import { describeCommandFailure } from '../env/tools.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
@@ -20,7 +20,7 @@ const TIMEOUT_MS = 15_000;
  *
  * @param mayRemember Whether a cached success of `gnt-cluster` may be used.
  */
-export function checkMasterProgramsStart(
+export function checkMasterProgramsCanStart(
   env: Env,
   mayRemember: boolean,
 ): Promise<(MasterRoleObstacle | undefined)[]> {
@@ -81,14 +81,14 @@ async function tryGntCluster(env: Env, mayRemember: boolean): Promise<MasterRole
   const program = 'gnt-cluster';
   const atMs = readUptimeMs(env) ?? Number.NaN;
 
-  const last = readStateFile<Success>(env, GNT_CLUSTER_TEST_RUN_FILE, {
+  const last = readStateFile<Success>(env, LAST_GNT_CLUSTER_SMOKE_TEST_FILE, {
     atMs: isNumber,
     files: Array.isArray,
     hash: isText,
   });
   const isRecent = mayRemember && last !== undefined && atMs - last.atMs < SUCCESS_VALID_MS;
   if (isRecent && last.hash === hashFiles(env, last.files)) return undefined;
-  env.files.remove(GNT_CLUSTER_TEST_RUN_FILE);
+  env.files.remove(LAST_GNT_CLUSTER_SMOKE_TEST_FILE);
 
   // PYTHONVERBOSE makes Python print each file that it loads.
   const vars = { PYTHONVERBOSE: '1' };
@@ -101,7 +101,7 @@ async function tryGntCluster(env: Env, mayRemember: boolean): Promise<MasterRole
   const modules = new Set(outcome.stderr.match(/(?<=[ '])\/[^\s']+\.(?:pyc?|so)\b/g));
   const files = [...ALSO_LOADED, ...modules];
   const success: Success = { atMs, files, hash: hashFiles(env, files) };
-  if (modules.size > 0) env.files.write(GNT_CLUSTER_TEST_RUN_FILE, JSON.stringify(success));
+  if (modules.size > 0) env.files.write(LAST_GNT_CLUSTER_SMOKE_TEST_FILE, JSON.stringify(success));
   return undefined;
 }
 

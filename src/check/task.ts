@@ -9,7 +9,7 @@ import { readLastClusterCheckResult, writeInstanceList } from '../health/instanc
 import type { ClusterStatus, StatusCache } from '../health/observe.ts';
 import { fingerprintCluster, isNodeStateChangePending } from '../health/rules/health.ts';
 import type { LastClusterCheckResult } from '../health/rules/instances.ts';
-import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
+import { readCibFingerprint, readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
@@ -18,9 +18,9 @@ import { toProblemKey } from '../state/problems.ts';
 import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import {
   addHailPlacementAdvice,
-  evaluateAndPublishCheck,
-  listHealthProblemsNotFromCheck,
-  observeForCheck,
+  collectCheckFacts,
+  evaluateChecksAndStoreSummary,
+  listProblemsKnownBeforeCheck,
 } from './observe.ts';
 import type { CheckFacts } from './rules/facts.ts';
 
@@ -116,7 +116,7 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
     const nowMs = this.#env.clock.monotonic();
     if (sinceEndMs < REST_MS.min + Math.min(tookMs, REST_MS.max)) return false;
 
-    const fingerprints = [this.#instanceBasis, readCibFingerprint(env), readRingFingerprint(env)];
+    const fingerprints = [this.#instanceBasis, readCibFingerprint(env), readCorosyncRingFingerprint(env)];
     if (!isDeepStrictEqual(fingerprints, this.#fingerprints)) this.#changedMs ??= nowMs;
     this.#fingerprints = fingerprints;
 
@@ -144,7 +144,7 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
     // down.
     if (status.plan.nodes.some(isNodeStateChangePending)) return false;
 
-    const problems = listHealthProblemsNotFromCheck(status);
+    const problems = listProblemsKnownBeforeCheck(status);
     const basis = fingerprintCluster(status, problems);
     const last = readLastClusterCheckResult(env);
     const isRecent = last?.basis.cluster === basis && !this.#isOutdated(last);
@@ -161,7 +161,12 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
 
     const repairs = { kind: 'ok', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
-    evaluateAndPublishCheck(env, status, { ...facts, snapshot: status.snapshot, problems, master }, atMs);
+    evaluateChecksAndStoreSummary(
+      env,
+      status,
+      { ...facts, snapshot: status.snapshot, problems, master },
+      atMs,
+    );
     return true;
   }
 
@@ -214,7 +219,7 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
     const hasAllSchedules = cached?.facts.schedules.every(({ schedule }) => schedule.kind === 'ok');
     const schedules = hasAllSchedules ? cached?.facts.schedules : undefined;
     const atMs = readUptimeMs(env) ?? 0;
-    const facts = await observeForCheck(env, status, { isDaemon: true, schedules });
+    const facts = await collectCheckFacts(env, status, { isDaemon: true, schedules });
 
     this.#answers = { facts, basis, needs, atMs };
     return this.#answers;

@@ -13,7 +13,7 @@ import { repairCommand } from './repair.ts';
 import { reportCommand } from './report.ts';
 import { resumeCommand } from './resume.ts';
 import { setupCommand } from './setup.ts';
-import { failWith, type Subcommand, USAGE_ERROR } from './shared.ts';
+import { printErrorAndReturnExitCode, type Subcommand, USAGE_ERROR } from './shared.ts';
 import { statusCommand } from './status.ts';
 import { formatScreenRedraw, type Terminal } from './terminal.ts';
 import { whyCommand } from './why.ts';
@@ -170,7 +170,7 @@ async function runParsedCommand(
   });
 
   if (typeof result === 'number') return result;
-  return result.kind === 'failed' ? failWith(io, result.message) : 0;
+  return result.kind === 'failed' ? printErrorAndReturnExitCode(io, result.message) : 0;
 }
 
 /** Replaces control characters with `?`, because other users have written the names, tags and reasons in the output. */

@@ -7,7 +7,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { describeFailedMasterStarts, type RecoverCommandContext } from '../maintenance/recover.ts';
 import { formatProblemForTerminal } from '../problems/problem.ts';
-import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
+import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { AffectedInstance, FailureRecord } from '../report/records.ts';
 import { findProblemBlockingRecovery } from './why-facts.ts';
@@ -51,7 +51,7 @@ interface NodesToRecover {
  * @param before The status of the cluster when the command began.
  * @returns The exit code, or a failure if nothing has happened for six minutes.
  */
-export async function followRecovery(
+export async function printRecoveryProgress(
   { env, io, nodes }: RecoverCommandContext,
   before: ClusterStatus,
 ): Promise<number | Attempt> {
@@ -177,7 +177,9 @@ function describeInstanceProgress(
       ),
     );
   const next = lost.nodes.map((node) =>
-    formatAdvice(advise(`When ${node} works again, run`, `gnt-ha readmit --bring-back ${node}`, master)),
+    formatRemedyForTerminal(
+      advise(`When ${node} works again, run`, `gnt-ha readmit --bring-back ${node}`, master),
+    ),
   );
   return { done: [...started, ...notStarted, ...next], code: notStarted.length === 0 ? 0 : 1 };
 }

@@ -5,15 +5,15 @@ import { hasQuorum, permissionContextFromSnapshot } from '../cluster/rules/snaps
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { resolveNames } from '../ganeti/names.ts';
-import { listSsconfLines } from '../ganeti/ssconf.ts';
+import { readSsconfLinesOrEmpty } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { HA_NOT_SET_UP_PROBLEM } from '../health/rules/health.ts';
 import {
   beginDeadNodeRecovery,
   describeFailedMasterStarts,
   describeUnusableDrbdCopies,
+  exemptNodesFromMarkOfflineLimit,
   forceQuorumOnLoneNode,
-  liftOfflineLimit,
   listNodesNotConfirmedOff,
   mayConfirmNodesOff,
   NOTHING_CHANGED_MESSAGE,
@@ -22,10 +22,10 @@ import {
 import { confirmNodeIsOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { formatProblemForTerminal } from '../problems/problem.ts';
-import { followRecovery } from './recover-progress.ts';
+import { printRecoveryProgress } from './recover-progress.ts';
 import {
   type DryRunAndYesFlags,
-  failWith,
+  printErrorAndReturnExitCode,
   type Subcommand,
   USAGE_ERROR,
   USER_DID_NOT_CONFIRM_FAILURE,
@@ -80,13 +80,16 @@ async function recover(
   }
 
   const { found: nodes, wrong } = resolveNames(typed, status.snapshot.ssconf.nodeList);
-  const instances = resolveNames(options.ignoreInstance ?? [], listSsconfLines(env.files, 'instance_list'));
+  const instances = resolveNames(
+    options.ignoreInstance ?? [],
+    readSsconfLinesOrEmpty(env.files, 'instance_list'),
+  );
   const unknownNames = [
     ...wrong.map((name) => `node name "${name}"`),
     ...instances.wrong.map((name) => `instance name "${name}"`),
   ];
   if (unknownNames.length > 0) {
-    return failWith(
+    return printErrorAndReturnExitCode(
       io,
       `The ${unknownNames[0]} is unknown or ambiguous. ${NOTHING_CHANGED_MESSAGE}`,
       USAGE_ERROR,
@@ -94,7 +97,9 @@ async function recover(
   }
 
   const recovery = { env, io, nodes, ignored: instances.found };
-  if (options.ignoreLimit) return await liftOfflineLimit(recovery, status, options.dryRun === true);
+  if (options.ignoreLimit) {
+    return await exemptNodesFromMarkOfflineLimit(recovery, status, options.dryRun === true);
+  }
 
   const isRecoverable = await mayConfirmNodesOff(recovery, status);
   if (!isRecoverable) return failure(NOTHING_CHANGED_MESSAGE);
@@ -157,7 +162,7 @@ async function confirmNonGanetiNode(
     isAllowed(situation, 'confirm-off') &&
     answer.value.nodes.some((node) => node.name === name && !node.online && !node.pending);
   if (!isGone) return failure(`${name} is up, or this node has no quorum. ${NOTHING_CHANGED_MESSAGE}`);
-  if (dryRun) return failWith(io, NOTHING_CHANGED_MESSAGE, 0);
+  if (dryRun) return printErrorAndReturnExitCode(io, NOTHING_CHANGED_MESSAGE, 0);
 
   if (!yes) {
     const question = `${name} is not a Ganeti node, so it was not probed. Have you made sure that it is off?`;
@@ -190,12 +195,14 @@ async function beginAndFollow(
   const begun = isQuorate
     ? await beginDeadNodeRecovery(recovery, status)
     : await forceQuorumOnLoneNode(recovery);
-  if (begun.kind === 'failed') return failWith(io, `${begun.message}\nTo try again, run the same command.`);
+  if (begun.kind === 'failed') {
+    return printErrorAndReturnExitCode(io, `${begun.message}\nTo try again, run the same command.`);
+  }
   if (!isQuorate) return await recover(env, nodes, { yes: true, ignoreInstance: recovery.ignored }, io);
 
   await printBadCopies(recovery, status);
   io.print('The recovery continues even if you interrupt this command.\n');
   if (status.snapshot.onMaster && status.snapshot.ganeti === undefined) io.print(NO_LUXID);
 
-  return await followRecovery(recovery, status);
+  return await printRecoveryProgress(recovery, status);
 }

@@ -1,18 +1,18 @@
 // The plan of the repairs, as `gnt-ha repair`, `gnt-ha status --all` and `gnt-ha why` show it.
 
 import { formatTime, formatTruncatedList } from '../env/format.ts';
-import { toShownState } from '../instances/rules/health.ts';
+import { toInstanceStateForDisplay } from '../instances/rules/health.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { getRemedy } from '../problems/problem.ts';
-import { formatRemedy, formatRemedyLines, type Remedy, toSentence } from '../problems/remedy.ts';
+import { ensureFullStop, formatRemedy, formatRemedyLines, type Remedy } from '../problems/remedy.ts';
 import {
   type InstanceRepairPlan,
-  type PlannedAction,
-  type PolicySource,
+  type PlannedInstanceAction,
   REPAIR_HEALTH_STATES,
   type RepairFacts,
   type RepairPlan,
   type RepairPolicy,
+  type RepairPolicyTagOwner,
   type RepairStepKind,
   type TagChange,
 } from '../repair/facts.ts';
@@ -36,7 +36,7 @@ export interface RepairPlanView {
 /** The state of the repair of one instance, and its next step. */
 interface InstanceView extends Pick<InstanceRepairPlan, 'instance' | 'state' | 'because' | 'policy'> {
   readonly remedy: Remedy | null;
-  readonly observed: ReturnType<typeof toShownState>;
+  readonly observed: ReturnType<typeof toInstanceStateForDisplay>;
   readonly mirror: InstanceRepairPlan['subject']['observed']['mirror'];
   readonly next: NextStepView;
   /** When the repair failed or began, in milliseconds since the epoch. */
@@ -48,7 +48,7 @@ interface InstanceView extends Pick<InstanceRepairPlan, 'instance' | 'state' | '
 }
 
 type NextStepView =
-  | Extract<PlannedAction, { kind: 'none' | 'wait' }>
+  | Extract<PlannedInstanceAction, { kind: 'none' | 'wait' }>
   | (Partial<TagChange> & {
       readonly kind: 'repair';
       readonly step: RepairStepKind;
@@ -72,7 +72,7 @@ export function toRepairPlanView(plan: RepairPlan, facts: RepairFacts): RepairPl
       .map((entry) => toInstanceRepairView(entry, facts)),
     expired: plan.expired,
     warnings: plan.warnings.map(
-      (warning) => `${toSentence(warning.text)} ${formatRemedy(getRemedy(warning))}`,
+      (warning) => `${ensureFullStop(warning.text)} ${formatRemedy(getRemedy(warning))}`,
     ),
   };
 }
@@ -95,7 +95,7 @@ export function toInstanceRepairView(
       state === 'healthy'
         ? null
         : adviseOnUnhealthyInstance(plan, nodes, findPermissionRefusal(situation, 'start-instance')),
-    observed: toShownState(observed.state),
+    observed: toInstanceStateForDisplay(observed.state),
     mirror: observed.mirror,
     policy,
     next: toNextStep(plan),
@@ -139,7 +139,7 @@ export function formatRepairPlanLines({
 
   return [
     ...(stopped === null ? [] : [`no new repair starts: ${stopped}`]),
-    ...[...byCause.values()].flatMap(formatRepairs).map((line) => `  ${line}`),
+    ...[...byCause.values()].flatMap(formatInstanceRepairGroup).map((line) => `  ${line}`),
     ...formatSection(
       'expired suspensions, which will be removed',
       expired.map(({ on, tag }) => `${on.object === 'instance' ? on.name : formatSource(on)}: ${tag}`),
@@ -167,7 +167,7 @@ export function formatRepairCounts(counts: object): string {
 }
 
 /** Formats a group of instances whose repairs are in the same state for the same reason. */
-export function formatRepairs(group: readonly InstanceView[]): readonly string[] {
+export function formatInstanceRepairGroup(group: readonly InstanceView[]): readonly string[] {
   const [first] = group;
   if (first === undefined) return [];
 
@@ -207,6 +207,6 @@ function formatPolicy(policy: RepairPolicy): string {
  * Describes where an autorepair policy tag is set, such as `group default`. For the cluster and for the
  * instance itself, only the kind of object is shown.
  */
-function formatSource({ object, name }: PolicySource): string {
+function formatSource({ object, name }: RepairPolicyTagOwner): string {
   return object === 'group' || object === 'node' ? `${object} ${name}` : object;
 }

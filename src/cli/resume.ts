@@ -10,8 +10,8 @@ import {
   removeCibSettingBlockingHa,
 } from '../maintenance/cleanup.ts';
 import { describePauses, listActivePauses, type Pause } from '../permissions/rules/overrides.ts';
-import { endPause, readOverrides } from '../permissions/stored-overrides.ts';
-import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
+import { endPause, readAdminOverrides } from '../permissions/stored-overrides.ts';
+import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
 import { allowMasterWithOutdatedConfig } from '../state/run-state.ts';
 import { readMasterTime } from './pause.ts';
 import { type DryRunAndYesFlags, type Subcommand, USER_DID_NOT_CONFIRM_FAILURE } from './shared.ts';
@@ -46,7 +46,7 @@ async function resume(env: Env, command: Command, terminal: CommandIo): Promise<
   const io = yes || ids.length > 0 ? { ...terminal, confirm: async () => true } : terminal;
   if (acceptOldConfig) return await acceptOldConfigHere(env, io);
 
-  const result = await readOverrides(env);
+  const result = await readAdminOverrides(env);
   if (result.kind === 'unknown') {
     return failure(
       formatWithRemedy(`Nothing was changed: ${result.message}`, advise('See', 'systemctl status pacemaker')),
@@ -97,7 +97,7 @@ function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
   return pauses.map((pause) => ({
     kind: pauses.length === 1 && pause.who === formatOperatorName(env) ? 'own-pause' : 'pause',
     text: `pause ${describePauses([pause])}`,
-    advice: formatAdvice(
+    advice: formatRemedyForTerminal(
       advise('To end it, so that failed nodes are fenced again, run', `gnt-ha resume ${pause.id}`),
     ),
     end: () => endPause(env, pause.id),

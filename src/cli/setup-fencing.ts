@@ -12,11 +12,11 @@ import {
   type FenceDevice,
   type FenceDeviceWithAddresses,
   findBmcMismatch,
-  findUnsafeDevice,
+  findWhyDevicesAreUnsafeToQuery,
 } from '../fencing/rules.ts';
 import type { XmlElement } from '../pacemaker/xml.ts';
 import { hasFenceDevices, readManagedFenceDevices, toFenceDeviceId } from '../setup/cib.ts';
-import { type BmcAddressProposal, findCommonNetwork } from '../setup/rules/bmc.ts';
+import { type BmcAddressProposal, findCommonBmcSubnet } from '../setup/rules/bmc.ts';
 import { toFenceDeviceConfigKey } from '../setup/rules/config-schema.ts';
 import { type ConfigFileEdits, type ConfigMistake, toConfigMistake } from '../setup/rules/config-values.ts';
 import type { MembershipPlan, SetupStep } from '../setup/rules/facts.ts';
@@ -27,10 +27,10 @@ import {
   findDeviceConfigKey,
   isNewOrReinstalledNode,
   listDevicePasswordFiles,
-  planDevices,
   planDevicesForNewNodes,
+  planFenceDeviceResources,
 } from '../setup/rules/fence-devices.ts';
-import type { SetupFlags, SetupRun } from './setup-options.ts';
+import type { SetupContextWithSettings, SetupFlags } from './setup-options.ts';
 
 /**
  * Shows the BMC addresses that the nodes report, asks for confirmation, and returns the edits that add them
@@ -53,7 +53,7 @@ export async function confirmBmcAddresses(
   );
   if (dryRun || proposals.every(({ isAccepted }) => isAccepted)) return { kind: 'confirmed', edits };
 
-  const network = hasNetwork ? undefined : findCommonNetwork(proposals);
+  const network = hasNetwork ? undefined : findCommonBmcSubnet(proposals);
   const areConfirmed =
     !yes && (await io.confirm('Are they correct? Setup will log in there with the BMC password.'));
   if (!areConfirmed) {
@@ -71,7 +71,9 @@ export async function confirmBmcAddresses(
 }
 
 /** A run of setup that has planned the members of the cluster, and plans their fencing next. */
-export interface SetupRunWithMembershipPlan extends SetupRun, Extract<MembershipPlan, { kind: 'planned' }> {
+export interface SetupRunWithMembershipPlan
+  extends SetupContextWithSettings,
+    Extract<MembershipPlan, { kind: 'planned' }> {
   /** Pacemaker's configuration. Undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
 }
@@ -136,10 +138,12 @@ function findUnsafe(
   devices: readonly FenceDeviceWithAddresses[],
   { settings, facts }: SetupRunWithMembershipPlan,
 ): ConfigMistake | undefined {
-  const message = findUnsafeDevice(devices);
+  const message = findWhyDevicesAreUnsafeToQuery(devices);
   if (message === undefined) return undefined;
 
-  const device = devices.find((_, index) => findUnsafeDevice(devices.slice(0, index + 1)) !== undefined);
+  const device = devices.find(
+    (_, index) => findWhyDevicesAreUnsafeToQuery(devices.slice(0, index + 1)) !== undefined,
+  );
   return toConfigMistake(message, device && findDeviceConfigKey(settings.entries, facts, device));
 }
 
@@ -169,7 +173,7 @@ function planFirstMethod({
   present,
   steps,
 }: SetupRunWithMembershipPlan): FenceDevicePlan {
-  const described = planDevices(settings, facts, present);
+  const described = planFenceDeviceResources(settings, facts, present);
   const hasOwn = readManagedFenceDevices(present).length > 0;
 
   if (nodesOnly === true) {
@@ -194,7 +198,7 @@ function planSecondMethod({
   facts,
   present,
 }: SetupRunWithMembershipPlan): FenceDevicePlan {
-  const described = planDevices(settings, facts, present, 1);
+  const described = planFenceDeviceResources(settings, facts, present, 1);
   if (nodesOnly !== true) return described;
 
   const known = readManagedFenceDevices(present, 'second').map(({ node }) => node);

@@ -2,7 +2,7 @@
 
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { CommandIo, Env } from '../env/env.ts';
-import { SETUP_EXAMPLE_FILE, SETUP_FILE } from '../env/paths.ts';
+import { SETUP_EXAMPLE_FILE, SETUP_YAML_FILE } from '../env/paths.ts';
 import {
   CONFIG_KEYS,
   explainUnknownKey,
@@ -38,7 +38,7 @@ export interface SetupContext extends SetupFlags {
 }
 
 /** The context of a `gnt-ha setup` that applies the configuration file, as opposed to `--undo`. */
-export interface SetupRun extends SetupContext {
+export interface SetupContextWithSettings extends SetupContext {
   readonly settings: SetupSettings;
   /**
    * Whether the cluster is to be armed, that is, to fence and recover failed nodes automatically. In observe
@@ -52,7 +52,7 @@ export interface SetupRun extends SetupContext {
   readonly isUnconfirmed: boolean;
 }
 
-const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. Use gnt-node add to add a node later. All settings are listed in ${SETUP_EXAMPLE_FILE}`;
+const DESCRIPTION = `Apply the configuration file ${SETUP_YAML_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. Use gnt-node add to add a node later. All settings are listed in ${SETUP_EXAMPLE_FILE}`;
 
 const BMC_HELP =
   'BMC addresses as NODE=ADDRESS[:PORT],... or a network such as 10.0.9.0/24, to accept any detected address in it (default: detect them and ask)';

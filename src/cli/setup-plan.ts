@@ -14,7 +14,11 @@ import {
   listDifferingCibElementIds,
 } from '../setup/cib.ts';
 import { listIneffectiveSettings } from '../setup/rules/config-differences.ts';
-import { type CibFragment, planCibFragments, toSetupStepsWithWaits } from '../setup/rules/configuration.ts';
+import {
+  type CibFragment,
+  planCibFragments,
+  planStepsToApplyCibFragments,
+} from '../setup/rules/configuration.ts';
 import {
   hasCustomDrbdFencingPolicy,
   planDisableFencePeerHandler,
@@ -24,7 +28,7 @@ import type { SetupStep } from '../setup/rules/facts.ts';
 import { type FencingLevelPlan, planFencingLevels } from '../setup/rules/fencing-levels.ts';
 import { planMissingHookSymlinks } from '../setup/rules/hook-links.ts';
 import { hasManagedHostsLines, planHostsFiles } from '../setup/rules/hosts-file.ts';
-import { planModeChange } from '../setup/rules/mode.ts';
+import { planObserveOrArmedModeSwitch } from '../setup/rules/mode.ts';
 import { planNodeNameAttributes } from '../setup/rules/names.ts';
 import { mayTearDownCluster } from '../setup/rules/plan.ts';
 import { planNotificationReceivers } from '../setup/rules/receivers.ts';
@@ -57,7 +61,7 @@ function addMode(
 ): SetupPlan {
   if (nodesOnly) return plan;
 
-  const { outline, first, disable, last } = planModeChange(facts, settings.entries, present);
+  const { outline, first, disable, last } = planObserveOrArmedModeSwitch(facts, settings.entries, present);
   const off = isArmed ? [] : planDisableFencePeerHandler(facts, facts.drbd);
   const on = isArmed ? planEnableFencePeerHandler(facts, facts.drbd) : [];
   return {
@@ -168,7 +172,7 @@ async function planMissingParts(
       parts.push({ ...part, xml });
     }
   }
-  return toSetupStepsWithWaits(parts, planned.remote);
+  return planStepsToApplyCibFragments(parts, planned.remote);
 }
 
 /**

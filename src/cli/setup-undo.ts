@@ -4,18 +4,18 @@ import { filterTagsOfSetting } from '../cluster/rules/setting-tags.ts';
 import { type Attempt, DONE } from '../env/attempt.ts';
 import { SETTINGS_DIR } from '../env/paths.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
-import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
+import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
 import { planAgentResourceRemoval, planClusterTeardown } from '../setup/apply.ts';
 import { queryCibConfiguration } from '../setup/observe.ts';
 import { planDisableFencePeerHandler } from '../setup/rules/drbd.ts';
 import { planFenceDelayDeviceRemoval } from '../setup/rules/fencing-levels.ts';
-import { planHostsUndo } from '../setup/rules/hosts-file.ts';
+import { planManagedHostsLinesRemoval } from '../setup/rules/hosts-file.ts';
 import { REMOVE_OBSERVE_MODE_TAG_STEP } from '../setup/rules/mode.ts';
 import { mayTearDownCluster } from '../setup/rules/plan.ts';
 import { planRemoteNodeTeardown } from '../setup/rules/remote.ts';
 import { addNewPropertyNamesToSteps } from '../setup/rules/renamed-properties.ts';
 import type { SetupContext } from './setup-options.ts';
-import { confirmAndRun } from './setup-run.ts';
+import { confirmAndRunSetupSteps } from './setup-run.ts';
 
 /** Removes ganeti-ha from Pacemaker after confirmation. If setup has formed the cluster, it is dissolved too. */
 export async function undoSetup(context: SetupContext): Promise<Attempt> {
@@ -29,13 +29,13 @@ export async function undoSetup(context: SetupContext): Promise<Attempt> {
   const isOwn = mayTearDownCluster(facts);
   // A cluster that does not run has no resources to stop.
   const isRunning = !isOwn || present !== undefined;
-  const steps = [...planDisableFencePeerHandler(facts, facts.drbd), ...planHostsUndo(facts)];
+  const steps = [...planDisableFencePeerHandler(facts, facts.drbd), ...planManagedHostsLinesRemoval(facts)];
   if (!isOwn) steps.push(...addNewPropertyNamesToSteps(facts, planFenceDelayDeviceRemoval(present)));
   if (isRunning) steps.push(...planAgentResourceRemoval());
   if (isOwn) steps.push(...planClusterTeardown(facts));
   if (isObserveOnly(facts.tags)) steps.push(REMOVE_OBSERVE_MODE_TAG_STEP);
 
-  const undone = await confirmAndRun(context, steps);
+  const undone = await confirmAndRunSetupSteps(context, steps);
   if (undone.kind === 'done') io.print('Done.\n');
   return undone;
 }
@@ -55,10 +55,12 @@ function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
   }
   if (isOwn && facts.offline.length > 0) {
     const remedy = advise('On each offline node, run later', 'systemctl disable --now pacemaker corosync');
-    print(`${formatAdvice(remedy)}\n`);
+    print(`${formatRemedyForTerminal(remedy)}\n`);
   }
 
-  if (planHostsUndo(facts).length > 0) print('The lines that setup has added to /etc/hosts are removed.\n');
+  if (planManagedHostsLinesRemoval(facts).length > 0) {
+    print('The lines that setup has added to /etc/hosts are removed.\n');
+  }
 }
 
 function printWhatStays({ facts, io: { print } }: SetupContext): void {

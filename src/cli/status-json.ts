@@ -7,7 +7,11 @@ import { isOcfAgentJobSource, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import { isInstanceDown } from '../health/rules/instances.ts';
-import { formatProblemTitle, listShownProblems, mergeSameProblemAcrossNodes } from '../health/texts.ts';
+import {
+  formatProblemTitle,
+  listHealthProblemsForDisplay,
+  mergeSameProblemAcrossNodes,
+} from '../health/texts.ts';
 import { computeOfflineLimit, listNodesCountedAgainstLimit } from '../nodes/rules/offline.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { findOperatingMode } from '../permissions/rules/observe-only.ts';
@@ -118,7 +122,7 @@ export function toStatusView(
 }
 
 function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
-  const shown = listShownProblems(health);
+  const shown = listHealthProblemsForDisplay(health);
 
   // List the problems of instances that are down right after the critical ones. Even if such a problem is
   // only a warning, it makes the overall health critical.

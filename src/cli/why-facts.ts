@@ -5,7 +5,7 @@ import type { Env } from '../env/env.ts';
 import { errorMessageOf } from '../env/format.ts';
 import { readConfig } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
-import { listSsconfLines } from '../ganeti/ssconf.ts';
+import { readSsconfLinesOrEmpty } from '../ganeti/ssconf.ts';
 import { inspectMasterRole } from '../health/inspect.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
@@ -16,7 +16,7 @@ import type { Problem } from '../problems/problem.ts';
 import { createReasonCodeFilter } from '../problems/reasons.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import type { RepairFacts } from '../repair/facts.ts';
-import { observeRepairs } from '../repair/pass.ts';
+import { planRepairsWithoutSubmitting } from '../repair/pass.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { FailureRecord } from '../report/records.ts';
 import type { Incident } from '../state/incident-tags.ts';
@@ -62,7 +62,7 @@ export async function gatherWhyCommandFacts(
   const [role, observed] = await Promise.all([
     inspectMasterRole(env, snapshot, typed),
     needsInstances && snapshot.onMaster
-      ? observeRepairs({ env, trigger: 'why', isUnattended: true })
+      ? planRepairsWithoutSubmitting({ env, trigger: 'why', isUnattended: true })
       : undefined,
   ]);
 
@@ -76,7 +76,7 @@ export async function gatherWhyCommandFacts(
 function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
   const config = readConfig(env).value;
   const primaries = new Map<string, string | undefined>();
-  for (const name of listSsconfLines(env.files, 'instance_list')) primaries.set(name, undefined);
+  for (const name of readSsconfLinesOrEmpty(env.files, 'instance_list')) primaries.set(name, undefined);
 
   if (config !== undefined) {
     for (const { name, primary_node } of config.instances()) {

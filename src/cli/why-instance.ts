@@ -5,12 +5,16 @@ import { findNode } from '../cluster/rules/node.ts';
 import { formatTime } from '../env/format.ts';
 import { hasUnacceptedFailoverRisk } from '../health/rules/instances.ts';
 import { describeFailoverProtection } from '../health/texts.ts';
-import { describeState, isGuestAbsent, toShownState } from '../instances/rules/health.ts';
+import {
+  describeInstanceState,
+  isGuestAbsent,
+  toInstanceStateForDisplay,
+} from '../instances/rules/health.ts';
 import { formatInstanceStoppedTag } from '../maintenance/rules/tags.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { fillRemedyPlaceholders } from '../problems/problem.ts';
-import { advise, formatAdvice, formatRemedyLines } from '../problems/remedy.ts';
+import { advise, formatRemedyForTerminal, formatRemedyLines } from '../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairInstance } from '../repair/facts.ts';
 import { planRepairsWithTagChanges } from '../repair/rules/plan.ts';
 import {
@@ -19,7 +23,7 @@ import {
   listInstanceProblems,
 } from '../repair/rules/problems.ts';
 import { isRepairProgressing } from '../repair/summary.ts';
-import { formatRepairs, toInstanceRepairView } from './repair-view.ts';
+import { formatInstanceRepairGroup, toInstanceRepairView } from './repair-view.ts';
 import { formatSection } from './shared.ts';
 import { type Explanation, findProblemBlockingRecovery, type WhyCommandFacts } from './why-facts.ts';
 import { NODE_STATE_TEXTS } from './why-node.ts';
@@ -61,21 +65,21 @@ export function explainInstance(name: string, facts: WhyCommandFacts): Explanati
     notes: problems.length > 0 ? [] : outlook,
     evidence: formatSection('evidence', [
       `Ganeti: admin state ${adminState}, disk template ${template}, primary node ${primary}, secondary node ${secondary}`,
-      `the nodes report: ${describeState(observed.state)}`,
-      ...formatRepairs(repair === undefined ? [] : [repair]),
+      `the nodes report: ${describeInstanceState(observed.state)}`,
+      ...formatInstanceRepairGroup(repair === undefined ? [] : [repair]),
     ]),
-    json: { kind: 'instance', state: toShownState(observed.state), repair },
+    json: { kind: 'instance', state: toInstanceStateForDisplay(observed.state), repair },
   };
 }
 
 function describeInstance({ name, primary, observed: { state } }: RepairInstance): string {
-  const shown = toShownState(state);
+  const shown = toInstanceStateForDisplay(state);
   if (shown === 'running' || shown === 'paused') return `${name} is ${shown} on ${primary}`;
   if (shown === 'stopped') return `${name} is stopped, because an administrator has shut it down in Ganeti`;
   if (shown === 'busy') return `${name} is ${isGuestAbsent(state) ? 'not running at the moment' : 'busy'}`;
   if (shown === 'down') return `${name} is down; it should be running on ${primary}`;
   if (shown === 'unknown') return `It is unknown whether ${name} is running on ${primary}`;
-  return `${name}: ${describeState(state)}`;
+  return `${name}: ${describeInstanceState(state)}`;
 }
 
 /**
@@ -179,7 +183,7 @@ function describeNextFailure(
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
   const forecast =
     protection === 'not-checked'
-      ? formatAdvice(
+      ? formatRemedyForTerminal(
           advise(
             'To see whether it would survive a failure of its node, run',
             `gnt-ha check --fail ${primary}`,
@@ -217,8 +221,8 @@ function explainWithoutMaster(
 
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
-    ? formatAdvice(advise('Run', 'gnt-cluster master-ping'))
-    : formatAdvice(advise('Run', `gnt-ha why ${name}`, masterNode));
+    ? formatRemedyForTerminal(advise('Run', 'gnt-cluster master-ping'))
+    : formatRemedyForTerminal(advise('Run', `gnt-ha why ${name}`, masterNode));
 
   return {
     name,

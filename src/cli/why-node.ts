@@ -10,7 +10,7 @@ import { predictMasterRoleStart } from '../health/inspect.ts';
 import { isInstanceUnavailable } from '../health/rules/instances.ts';
 import { isMissingFactRequest, type MasterStatus, type OwnNodeIdentity } from '../master/rules/role.ts';
 import type { StartAction } from '../master/rules/start.ts';
-import type { NodePassPlan, OfflineOrReadmitDecision } from '../nodes/rules/plan.ts';
+import type { MarkOfflineOrReadmitDecision, NodePassPlan } from '../nodes/rules/plan.ts';
 import { findLastFencing, parseFencingRequester } from '../pacemaker/fencing.ts';
 import { Reason } from '../problems/codes.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
@@ -129,7 +129,7 @@ function collectDetails(node: string, facts: WhyCommandFacts): Pick<Explanation,
 type WithoutNode<Decision> = Decision extends unknown ? Omit<Decision, 'node'> : never;
 
 /** The action that ganeti-ha plans for a node, as the JSON output shows it, without the node's name. */
-export type PlannedNodeActionView = WithoutNode<OfflineOrReadmitDecision>;
+export type PlannedNodeActionView = WithoutNode<MarkOfflineOrReadmitDecision>;
 
 /**
  * Returns what ganeti-ha will do next with a node, such as marking it offline. Throws for a node that is not

@@ -5,7 +5,7 @@ import type { Env } from '../env/env.ts';
 import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isAuthenticNodedResponse, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { queryResourcePlacement, readProperties } from '../pacemaker/cib.ts';
+import { queryGanetiHaProperties, queryResourcePlacement } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import {
   FENCING_DELAY_PER_ATTEMPT_MS,
@@ -21,7 +21,7 @@ import { readRingSequence } from '../pacemaker/membership.ts';
 import { setProperty } from '../permissions/records.ts';
 import { buildPermissionContext, type PermissionContextFacts } from '../permissions/rules/context.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
-import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
+import { parseOverridesFromProperties, readAdminOverrides } from '../permissions/stored-overrides.ts';
 import {
   computeElapsedFencingDelayMs,
   decideFencingDelay,
@@ -144,7 +144,7 @@ async function recordHold(
 async function assessHold(env: Env, node: string): Promise<HoldAssessment | undefined> {
   const [answer, properties, placement] = await Promise.all([
     queryClusterState(env, TIMEOUT_MS),
-    readProperties(env, TIMEOUT_MS),
+    queryGanetiHaProperties(env, TIMEOUT_MS),
     queryResourcePlacement(env, TIMEOUT_MS),
   ]);
   if (answer.kind !== 'ok' || !answer.value.fenceHistoryKnown || properties.kind !== 'ok') return undefined;
@@ -161,7 +161,7 @@ async function assessHold(env: Env, node: string): Promise<HoldAssessment | unde
   const previous = waitedMs === undefined ? undefined : stored;
 
   const isAnswering = await askIfAnswering(env, findPrimaryIp(node, state, ssconf), previous);
-  const overrides = toOverrides(properties.value);
+  const overrides = parseOverridesFromProperties(properties.value);
   const decision = decideFencingDelay({
     node,
     state,
@@ -211,7 +211,7 @@ export async function predictFencingTime(
   noticedMs: number | null,
 ): Promise<FencingPrediction> {
   const nowMs = env.clock.now();
-  const overrides = await readOverrides(env);
+  const overrides = await readAdminOverrides(env);
   const waitMs = readNodeRejoinTimeoutMs(clusterTags);
   const heldFor = findFencingDelayReason({
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),

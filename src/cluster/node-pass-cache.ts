@@ -4,10 +4,14 @@
 import type { Env } from '../env/env.ts';
 import { LAST_IDLE_NODE_PASS_FILE } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import { hasRingChangedWithin, readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
+import {
+  hasRingChangedWithin,
+  readCibFingerprint,
+  readCorosyncRingFingerprint,
+} from '../pacemaker/membership.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import type { Problem } from '../problems/problem.ts';
-import { areKnownProblems } from '../state/problems.ts';
+import { isValidProblemList } from '../state/problems.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /**
@@ -41,7 +45,7 @@ export function readCachedNodePassProblems(env: Env): readonly Problem[] | undef
     ring: isText,
     cib: isText,
     until: isNumber,
-    problems: areKnownProblems,
+    problems: isValidProblemList,
   });
   if (lastPass === undefined) return undefined;
 
@@ -51,7 +55,7 @@ export function readCachedNodePassProblems(env: Env): readonly Problem[] | undef
   if (hasExpired || wasClockSetBack) return undefined;
 
   const isUnchanged =
-    lastPass.ring === readRingFingerprint(env) && lastPass.cib === readConfigurationMark(env);
+    lastPass.ring === readCorosyncRingFingerprint(env) && lastPass.cib === readConfigurationMark(env);
   return isUnchanged ? lastPass.problems : undefined;
 }
 
@@ -78,10 +82,10 @@ const CATCH_UP_MS = 10_000;
  *   Pacemaker may still show the old membership.
  * @returns Undefined if the result of this pass must not be reused.
  */
-export function readClusterFingerprints(env: Env, trigger?: string): ChangeMarks | undefined {
+export function readMembershipAndCibFingerprints(env: Env, trigger?: string): ChangeMarks | undefined {
   if (trigger === 'monitor' && hasRingChangedWithin(env, CATCH_UP_MS)) return undefined;
 
-  const ring = readRingFingerprint(env);
+  const ring = readCorosyncRingFingerprint(env);
   const cib = readConfigurationMark(env);
   return ring === undefined || cib === undefined ? undefined : { ring, cib };
 }

@@ -4,9 +4,9 @@
 import type { Env } from '../env/env.ts';
 import {
   CLOCK_OFFSET_FILE,
+  LOCAL_FENCING_HISTORY_FILE,
+  LOCAL_FENCING_HISTORY_LOCK_FILE,
   NODE_HEALTHY_SINCE_FILE,
-  NODE_OBSERVATIONS_FILE,
-  NODE_OBSERVATIONS_LOCK_FILE,
 } from '../env/paths.ts';
 import { readFileOrEmpty, readUptimeMs } from '../env/process.ts';
 import { mapGanetiToPacemakerNames, normalizeNodeNameCase } from '../ganeti/names.ts';
@@ -19,17 +19,21 @@ import { type ClusterState, hasRemoteNodes, queryClusterState } from '../pacemak
 import { readFenceDeviceBans } from '../pacemaker/fence-device-bans.ts';
 import { queryCorosyncMembers, readRingAgeMs, readRingSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
-import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
+import { hasFields, isNumber, isObject, makeValidatorOptional, readStateFile } from '../state/state-file.ts';
 import { collectNodeStateEvidence } from './rules/evidence.ts';
 import {
-  type FencingObservations,
+  addSnapshotToFencingHistory,
+  type LocalFencingHistory,
   markNodesAliveAfterFencing,
-  updateFencingObservations,
 } from './rules/fencing-proof.ts';
-import { type HealthySinceRecord, isHealthy, updateHealthySince } from './rules/members.ts';
+import {
+  isNodeHealthyMember,
+  type NodeHealthySinceTimes,
+  updateNodeHealthySinceTimes,
+} from './rules/members.ts';
 import { type ClusterNode, toClusterNodes } from './rules/node.ts';
 import { determineNodeStates, type NodeStateInput } from './rules/node-state.ts';
-import { parseFencingObservations } from './rules/parse-observations.ts';
+import { parseLocalFencingHistory } from './rules/parse-observations.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from './rules/pass-settings.ts';
 import type { ClusterSnapshot } from './rules/snapshot.ts';
 
@@ -114,9 +118,9 @@ async function recordAnswer(
     watchdogSeconds,
     brokenWatchdogs,
   };
-  const observeNow = (): FencingObservations => {
+  const observeNow = (): LocalFencingHistory => {
     const ringAgeMs = watchdogSeconds === undefined ? undefined : readRingAgeMs(env);
-    return updateFencingObservations(readObservations(env), { ...snapshot, ringAgeMs }, env.clock.now());
+    return addSnapshotToFencingHistory(readObservations(env), { ...snapshot, ringAgeMs }, env.clock.now());
   };
 
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
@@ -129,16 +133,19 @@ async function recordAnswer(
  */
 async function updateObservations(
   env: Env,
-  observeNow: () => FencingObservations,
-): Promise<FencingObservations> {
-  const update = (): FencingObservations => {
+  observeNow: () => LocalFencingHistory,
+): Promise<LocalFencingHistory> {
+  const update = (): LocalFencingHistory => {
     const observations = observeNow();
     writeObservations(env, observations);
     return observations;
   };
 
-  const updated = await withLock(env, NODE_OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () =>
-    update(),
+  const updated = await withLock(
+    env,
+    LOCAL_FENCING_HISTORY_LOCK_FILE,
+    OBSERVATIONS_LOCK_TIMEOUT_MS,
+    async () => update(),
   );
   return updated ?? update();
 }
@@ -155,7 +162,7 @@ export async function recordNodesAliveAfterFencing(
   const names = nodes.map(({ pacemaker }) => pacemaker?.name).filter((name) => name !== undefined);
   if (names.length === 0) return;
 
-  await withLock(env, NODE_OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
+  await withLock(env, LOCAL_FENCING_HISTORY_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
     const stored = readObservations(env);
     if (stored === undefined) return;
 
@@ -164,13 +171,13 @@ export async function recordNodesAliveAfterFencing(
   });
 }
 
-function writeObservations(env: Env, observations: FencingObservations): void {
-  const stored = env.files.write(NODE_OBSERVATIONS_FILE, JSON.stringify(observations));
+function writeObservations(env: Env, observations: LocalFencingHistory): void {
+  const stored = env.files.write(LOCAL_FENCING_HISTORY_FILE, JSON.stringify(observations));
   warnIfFailed(env, stored, 'the observations could not be saved: ');
 }
 
-function readObservations(env: Env): FencingObservations | undefined {
-  return parseFencingObservations(readFileOrEmpty(env, NODE_OBSERVATIONS_FILE));
+function readObservations(env: Env): LocalFencingHistory | undefined {
+  return parseLocalFencingHistory(readFileOrEmpty(env, LOCAL_FENCING_HISTORY_FILE));
 }
 
 /**
@@ -263,7 +270,7 @@ export function observeClusterForCli(env: Env, ganetiNodes: readonly string[]): 
 }
 
 /** Whether the snapshot is at most `maxAgeMs` old, and no node has joined or left since. */
-export function isSnapshotCurrent(
+export function isClusterSnapshotStillValid(
   env: Env,
   { observedMs, ring, answer }: ClusterSnapshot,
   maxAgeMs: number,
@@ -277,24 +284,27 @@ export function isSnapshotCurrent(
 }
 
 /** Updates and stores since when each node has been healthy. */
-export function recordHealthySince(env: Env, states: readonly ClusterNode[]): HealthySinceRecord {
-  const record = computeHealthySince(env, states);
+export function storeNodeHealthySinceTimes(env: Env, states: readonly ClusterNode[]): NodeHealthySinceTimes {
+  const record = computeNodeHealthySinceTimes(env, states);
   const written = env.files.write(NODE_HEALTHY_SINCE_FILE, JSON.stringify(record));
   warnIfFailed(env, written, 'how long nodes have been healthy could not be saved: ');
   return record;
 }
 
 /** Returns since when each node has been healthy, without storing the result. */
-export function computeHealthySince(env: Env, states: readonly ClusterNode[]): HealthySinceRecord {
-  const healthy = states.filter(isHealthy).map(({ node }) => node);
-  return updateHealthySince(readHealthySince(env), healthy, readRingSequence(env), env.clock.now());
+export function computeNodeHealthySinceTimes(
+  env: Env,
+  states: readonly ClusterNode[],
+): NodeHealthySinceTimes {
+  const healthy = states.filter(isNodeHealthyMember).map(({ node }) => node);
+  return updateNodeHealthySinceTimes(readHealthySince(env), healthy, readRingSequence(env), env.clock.now());
 }
 
 /** Reads since when each node has been healthy. A damaged or incompatible file restarts all these times. */
-function readHealthySince(env: Env): HealthySinceRecord | undefined {
-  return readStateFile<HealthySinceRecord>(env, NODE_HEALTHY_SINCE_FILE, {
+function readHealthySince(env: Env): NodeHealthySinceTimes | undefined {
+  return readStateFile<NodeHealthySinceTimes>(env, NODE_HEALTHY_SINCE_FILE, {
     atMs: isNumber,
-    ring: isOptional(isNumber),
+    ring: makeValidatorOptional(isNumber),
     nodes: (nodes) => isObject(nodes) && Object.values({ ...(nodes as object) }).every(isNumber),
   });
 }

@@ -8,13 +8,13 @@ import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import {
+  addForbiddingConditions,
   buildPermissionContext,
-  type ConditionFindings,
+  type ForbiddingConditionResults,
   toQueueDrainedCondition,
-  withConditions,
 } from '../permissions/rules/context.ts';
 import type { ActionInitiator, PermissionContext } from '../permissions/rules/table.ts';
-import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
+import { parseOverridesFromProperties, readAdminOverrides } from '../permissions/stored-overrides.ts';
 import { askCandidatesWhoIsMaster } from './peers.ts';
 import { checkForNewerMaster } from './rules/newer-master.ts';
 
@@ -32,7 +32,7 @@ export async function observePermissionContext(
   const hasPacemaker = isGanetiManagedByPacemaker(env);
   const [answer, overrides, master] = await Promise.all([
     hasPacemaker ? queryClusterState(env, TIMEOUT_MS) : undefined,
-    hasPacemaker ? readOverrides(env) : toOverrides({}),
+    hasPacemaker ? readAdminOverrides(env) : parseOverridesFromProperties({}),
     askForNewerMaster(env),
   ]);
 
@@ -43,25 +43,25 @@ export async function observePermissionContext(
     cluster: answer === undefined ? 'no-pacemaker' : { answer },
     overrides,
   });
-  return withConditions(situation, { ...master, ...examineQueueDrainFlag(env) });
+  return addForbiddingConditions(situation, { ...master, ...checkIfJobQueueIsDrained(env) });
 }
 
 /** Checks whether Ganeti's job queue is drained, by looking for the drain file as luxid does. */
-export function examineQueueDrainFlag({ files }: Env): ConditionFindings<'queue-drained'> {
+export function checkIfJobQueueIsDrained({ files }: Env): ForbiddingConditionResults<'queue-drained'> {
   const { kind } = files.stat(DRAIN_FLAG_FILE);
   return toQueueDrainedCondition(kind === 'unreadable' ? undefined : kind !== 'missing');
 }
 
 /** Examines only whether the master has been replaced, for commands that must work without Pacemaker. */
-export async function observeIfMasterIsReplaced(env: Env): Promise<PermissionContext<'newer-master'>> {
-  return withConditions(readPermissionContextFromTags(env, 'person'), await askForNewerMaster(env));
+export async function checkWhetherMasterWasReplaced(env: Env): Promise<PermissionContext<'newer-master'>> {
+  return addForbiddingConditions(readPermissionContextFromTags(env, 'person'), await askForNewerMaster(env));
 }
 
 /**
  * Asks the online master candidates whether another node has replaced the master that ssconf names.
  * Scenario: `a-replaced-master-refuses-a-maintenance`.
  */
-async function askForNewerMaster(env: Env): Promise<ConditionFindings<'newer-master'>> {
+async function askForNewerMaster(env: Env): Promise<ForbiddingConditionResults<'newer-master'>> {
   const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return { 'newer-master': undefined };
 

@@ -7,7 +7,7 @@ import { queryVotes } from '../pacemaker/quorum.ts';
 import { cutPower } from '../permissions/power.ts';
 import { buildPermissionContext } from '../permissions/rules/context.ts';
 import type { ActionInitiator } from '../permissions/rules/table.ts';
-import { readOverrides } from '../permissions/stored-overrides.ts';
+import { readAdminOverrides } from '../permissions/stored-overrides.ts';
 import { observeClusterForCli } from './observe.ts';
 import { toFencingTarget } from './rules/fencing-target.ts';
 
@@ -17,7 +17,7 @@ import { toFencingTarget } from './rules/fencing-target.ts';
  * @param node The node's name in Ganeti.
  * @param resting The nodes that are in maintenance.
  */
-export async function observeAndFence(
+export async function fenceNodeIfPermitted(
   env: Env,
   ssconf: Ssconf,
   purpose: ActionInitiator,
@@ -27,7 +27,7 @@ export async function observeAndFence(
   const [cluster, votes, overrides] = await Promise.all([
     observeClusterForCli(env, ssconf.nodeList),
     queryVotes(env),
-    readOverrides(env),
+    readAdminOverrides(env),
   ]);
 
   // Read the cluster tags again, because the caller's ssconf may be hours old in a long `gnt-ha rehearse`.

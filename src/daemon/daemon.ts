@@ -1,7 +1,7 @@
 // The loop of `ganeti-maintd`: repairs, incidents and balancing, as long as this node is the master.
 
 import { isDeepStrictEqual } from 'node:util';
-import { askPeers } from '../cluster/peers.ts';
+import { askPeersAboutMaster } from '../cluster/peers.ts';
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { findMajorityMaster } from '../cluster/rules/votes.ts';
 import { checkIfMasterIsSelf } from '../cluster/self.ts';
@@ -14,11 +14,11 @@ import { MAINTD_REASON_TRAIL_TEXT } from '../ganeti/job-preconditions.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG_FILE, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
 import { createStatusCache, type StatusCache } from '../health/observe.ts';
-import { reactToFaults } from '../incidents/jobs.ts';
+import { runNextStepForFaultyNodes } from '../incidents/jobs.ts';
 import { cancelOverdueSwitchover } from '../incidents/pacemaker.ts';
 import { type MaintdStatusApiData, toMaintdStatusApiData } from '../monitoring/daemon-view.ts';
 import { listPendingJobs } from '../nodes/rules/jobs.ts';
-import { readRingFingerprint } from '../pacemaker/membership.ts';
+import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import { MAX_PERMISSION_CONTEXT_AGE_MS } from '../permissions/rules/conditions.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
@@ -138,7 +138,7 @@ async function isConfirmedByVote(env: Env): Promise<boolean> {
     if (ssconf === undefined) continue;
 
     const { masterNode, nodeList } = ssconf;
-    const peers = await askPeers(env, ssconf, [{ ask: 'noded', nodes: nodeList }]);
+    const peers = await askPeersAboutMaster(env, ssconf, [{ ask: 'noded', nodes: nodeList }]);
     if (findMajorityMaster(peers, nodeList) === masterNode) return true;
   }
   return false;
@@ -284,7 +284,7 @@ async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): 
     });
     if (repairs.kind === 'refused') return { outcome: repairs };
 
-    const faults = await reactToFaults(env, repairs.value, tasks.faults, last.incidents);
+    const faults = await runNextStepForFaultyNodes(env, repairs.value, tasks.faults, last.incidents);
     return { outcome: repairs, faults };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${errorStackOf(error)}`);
@@ -335,7 +335,7 @@ function readChangeMarkers(env: Env, { runner, instances }: DaemonTasks): Change
     ofFailovers: { config: env.files.stat(GANETI_CONFIG_FILE), instanceChanges: instances.changes },
     others: {
       files: files.map((file) => env.files.stat(file)),
-      ring: readRingFingerprint(env),
+      ring: readCorosyncRingFingerprint(env),
       taskChanges: runner.changes - instances.changes,
       hasLastingExport: running.length > 0 && hasUninterruptibleExport(running, readClusterTags(env.files)),
       killedJobs: listKilledJobs(env),

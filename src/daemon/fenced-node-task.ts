@@ -11,7 +11,7 @@ import { readSimulatedFaults } from '../ocf/simulation.ts';
 import { CIB_FILE } from '../pacemaker/cib.ts';
 import { DEFAULT_STONITH_TIMEOUT_MS, readFencingDelayRecords } from '../pacemaker/fencing-delays.ts';
 import { readCibFingerprint } from '../pacemaker/membership.ts';
-import { isNodeStarted } from '../state/run-state.ts';
+import { isNodeResourceStarted } from '../state/run-state.ts';
 import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 
 const INTERVAL_MS = 1_000;
@@ -58,7 +58,7 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
         !isOffline(env, node),
     );
     const hasRecentDrbdRecord = env.clock.monotonic() < this.#watchedUntilMs;
-    return (hasRecentDrbdRecord || isFencingAfterHold) && isNodeStarted(env);
+    return (hasRecentDrbdRecord || isFencingAfterHold) && isNodeResourceStarted(env);
   }
 
   async run(): Promise<boolean> {

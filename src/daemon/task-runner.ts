@@ -5,7 +5,7 @@ import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
-import { publishOneTimeProblem } from '../state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 
 /**
@@ -134,7 +134,7 @@ export class TaskRunner<Pass> {
 
       const limitMinutes = (task.limitMs ?? TASK_HUNG_AFTER_MS) / 60_000;
       const text = `The task "${task.name}" of ganeti-maintd has not ended within ${limitMinutes} minutes.`;
-      publishOneTimeProblem(this.#env, {
+      logAndStoreOneTimeProblem(this.#env, {
         code: Reason.internalError,
         topic: task.name,
         isPublic: true,

@@ -7,9 +7,9 @@ import { PollNodeProblemsTask } from '../health/ask-nodes.ts';
 import type { StatusCache } from '../health/observe.ts';
 import { NodeFaultPollingTask } from '../incidents/ask-nodes.ts';
 import { InstancePollTask } from '../instances/task.ts';
-import { ShutdownTask } from '../maintenance/shutdown-task.ts';
+import { NodeShutdownTask } from '../maintenance/shutdown-task.ts';
 import { mayPollClusterHealthNow } from '../notify/rules.ts';
-import { DeliveryTask, NotifyTask } from '../notify/task.ts';
+import { DeliverNotificationsTask, QueueNotificationsTask } from '../notify/task.ts';
 import { UnblockRecoveryTask } from '../repair/blocking-jobs.ts';
 import { BlockHungNodedTask } from '../repair/hung-nodes.ts';
 import type { RepairPassReport } from '../repair/pass.ts';
@@ -47,7 +47,7 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
   // master's CPU to the failovers. Test: test/src/daemon/long-recovery.test.ts.
   const isRecovering = (): boolean =>
     blockingJobs.isMakingProgress || !mayPollClusterHealthNow(logbook.content, env.clock.now());
-  const notify = new NotifyTask(env, logbook, sharedStatus, isRecovering);
+  const notify = new QueueNotificationsTask(env, logbook, sharedStatus, isRecovering);
 
   const runner = new TaskRunner<RepairPassReport>(env, [
     new PauseDuringGanetiUpgradeTask(env),
@@ -58,12 +58,12 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
     blockingJobs,
     new PacemakerCleanupTask(env),
     new ShunListSyncTask(env),
-    new ShutdownTask(env),
+    new NodeShutdownTask(env),
     instances,
     new PollNodeProblemsTask(env),
     new PeriodicCheckTask(env, sharedStatus, isRecovering),
     notify,
-    new DeliveryTask(env, logbook, notify),
+    new DeliverNotificationsTask(env, logbook, notify),
     balancing,
     new LogbookSyncTask(env, logbook, failures),
     failures,

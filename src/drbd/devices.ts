@@ -31,7 +31,7 @@ export const MAX_PARALLEL_DEVICES = 8;
  * Returns the devices in /proc/drbd, or undefined if the kernel module is not loaded.
  * Ganeti requires DRBD 8, which lists its devices in that file (lib/storage/drbd_info.py).
  */
-export function readDevices({ files }: Pick<Env, 'files'>): readonly Device[] | undefined {
+export function readDevicesFromProcDrbd({ files }: Pick<Env, 'files'>): readonly Device[] | undefined {
   const read = files.read('/proc/drbd');
   return read.kind === 'ok' ? parseDevices(read.value) : undefined;
 }
@@ -40,8 +40,8 @@ export function readDevices({ files }: Pick<Env, 'files'>): readonly Device[] | 
 export type ConfiguredDrbdDevice = Device & DeviceSettings;
 
 /** Returns the state and the configuration of each DRBD device that Ganeti has created on this node. */
-export async function queryDevices(env: Env): Promise<Result<readonly ConfiguredDrbdDevice[]>> {
-  if (readDevices(env)?.[0] === undefined) return { kind: 'ok', value: [] };
+export async function queryConfiguredDrbdDevices(env: Env): Promise<Result<readonly ConfiguredDrbdDevice[]>> {
+  if (readDevicesFromProcDrbd(env)?.[0] === undefined) return { kind: 'ok', value: [] };
 
   // The output of `drbdsetup show` contains the connections' shared secrets, so it is never logged.
   const outcome = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });
@@ -52,7 +52,7 @@ export async function queryDevices(env: Env): Promise<Result<readonly Configured
 
   // Read the states last, so that they are as recent as possible.
   const devices: ConfiguredDrbdDevice[] = [];
-  for (const device of readDevices(env) ?? []) {
+  for (const device of readDevicesFromProcDrbd(env) ?? []) {
     const settings = settingsByMinor.get(device.minor);
     if (settings !== undefined) devices.push({ ...device, ...settings });
   }
@@ -97,9 +97,9 @@ export function saveConnectionHistories(
  * @param addresses The secondary IP addresses of the fenced nodes.
  */
 export async function disconnectFencedPeers(env: Env, addresses: readonly string[]): Promise<void> {
-  if (addresses.length === 0 || readDevices(env)?.some(isConnected) !== true) return;
+  if (addresses.length === 0 || readDevicesFromProcDrbd(env)?.some(isConnected) !== true) return;
 
-  const queried = await queryDevices(env);
+  const queried = await queryConfiguredDrbdDevices(env);
   if (queried.kind === 'failed') {
     env.log('warning', queried.message);
     return;

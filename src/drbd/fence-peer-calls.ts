@@ -7,7 +7,7 @@ import { DRBD_FENCE_PEER_CALLS_DIR } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
-import { publishProblems, withdrawProblems } from '../state/problems.ts';
+import { deleteProblemFile, writeProblemFile } from '../state/problems.ts';
 import type { FencePeerVerdict, LocalDevice } from './rules/node.ts';
 
 /** A call of the fence-peer handler that waits for its answer, represented by the file `MINOR.PID.call`. */
@@ -78,7 +78,7 @@ interface SuspendedDevice {
 /**
  * Reports the devices whose I/O stays suspended. `gnt-ha status` on this node shows them even without quorum.
  */
-export function publishSuspendedDevices(
+export function reportSuspendedIoAsHealthProblem(
   env: Env,
   verdicts: ReadonlyMap<Pick<LocalDevice, 'minor'>, FencePeerVerdict>,
 ): void {
@@ -88,13 +88,13 @@ export function publishSuspendedDevices(
   }
 
   if (suspended.length === 0) {
-    withdrawProblems(env, 'own-drbd');
+    deleteProblemFile(env, 'own-drbd');
     return;
   }
 
   const byReason = Map.groupBy(suspended, ({ because }) => because);
   const problems = [...byReason].map(([because, devices]) => describeSuspension(env, because, devices));
-  publishProblems(env, 'own-drbd', problems, VALID_MS);
+  writeProblemFile(env, 'own-drbd', problems, VALID_MS);
 }
 
 function describeSuspension(env: Env, because: string, devices: readonly SuspendedDevice[]): Problem {

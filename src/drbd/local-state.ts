@@ -6,8 +6,8 @@ import type { Env } from '../env/env.ts';
 import { DRBD_STATE_FILE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { replacePersistentFile } from '../state/state-file.ts';
-import { type AheadRecord, type DrbdCibState, findAheadRecord } from './rules/ahead-records.ts';
-import type { AheadSinceByVolume, WriteGuardedVolumes } from './rules/node.ts';
+import { type DrbdCibState, findNewerDataRecord, type NewerDataRecord } from './rules/newer-data-records.ts';
+import type { NewerDataSinceMsByVolume, WriteGuardedVolumes } from './rules/node.ts';
 
 interface LocalDrbdState {
   /** The volumes that this node may write without its DRBD peer only after recording that in the CIB. */
@@ -15,11 +15,11 @@ interface LocalDrbdState {
   /**
    * The volumes to which this node has written without its peer, and has not yet recorded that in the CIB.
    */
-  readonly unrecorded: AheadSinceByVolume;
+  readonly unrecorded: NewerDataSinceMsByVolume;
   /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
-  readonly recorded: AheadSinceByVolume;
+  readonly recorded: NewerDataSinceMsByVolume;
   /** The CIB's records that a DRBD peer has newer data than this node, as last read. */
-  readonly rivals: readonly AheadRecord[];
+  readonly rivals: readonly NewerDataRecord[];
 }
 
 /**
@@ -70,15 +70,17 @@ export function readLocalDrbdState({ files }: Env): LocalDrbdState {
  *
  * @param currentScope The volumes that this node's write guard covers now.
  */
-export function recallUnrecordedWrites(
+export function restorePendingNewerDataRecords(
   local: LocalDrbdState,
   records: DrbdCibState,
   currentScope: WriteGuardedVolumes,
   me: string,
-): AheadSinceByVolume {
+): NewerDataSinceMsByVolume {
   const hasLostGuard = local.duty.kind === 'all' && currentScope.kind === 'none';
   const formerRecords = hasLostGuard ? Object.entries(local.recorded) : [];
-  const lostRecords = formerRecords.filter(([volume]) => findAheadRecord(records, volume, me) === undefined);
+  const lostRecords = formerRecords.filter(
+    ([volume]) => findNewerDataRecord(records, volume, me) === undefined,
+  );
 
   return { ...Object.fromEntries(lostRecords), ...local.unrecorded };
 }

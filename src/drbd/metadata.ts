@@ -6,7 +6,7 @@ import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import type { DRBD_COPIES_SCHEMA } from '../ganeti/guests-hook.ts';
 import { actionsOrderedByMaster } from '../permissions/orders.ts';
-import { MAX_PARALLEL_DEVICES, readDevices } from './devices.ts';
+import { MAX_PARALLEL_DEVICES, readDevicesFromProcDrbd } from './devices.ts';
 import { type Device, isConnected } from './rules/device.ts';
 
 type MetaDisk = v.InferOutput<typeof DRBD_COPIES_SCHEMA>[number];
@@ -25,7 +25,7 @@ async function readDiskState(
   env: Env,
   copy: MetaDisk,
 ): Promise<{ disk: string | undefined; device?: Device }> {
-  const device = readDevices(env)?.find(({ minor }) => minor === copy.minor);
+  const device = readDevicesFromProcDrbd(env)?.find(({ minor }) => minor === copy.minor);
   if (device !== undefined) return { disk: device.disk, device };
 
   // `drbdmeta dstate` is read-only and prints one word. Older versions add a slash and the peer's state.

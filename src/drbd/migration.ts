@@ -33,7 +33,7 @@ function isMigrating({ allowsTwoPrimaries, role }: LocalDevice): boolean {
  * copy would count as outdated, and the guest's I/O would stay suspended.
  * Drill: `drbd-suspension`.
  */
-export async function mustYieldToMigrationPeer(
+export async function mustDelayFencePeerForMigration(
   env: Env,
   device: LocalDevice,
   call: FencePeerCall | undefined,

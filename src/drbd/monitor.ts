@@ -2,9 +2,9 @@
 
 import type { Env } from '../env/env.ts';
 import { errorStackOf } from '../env/format.ts';
-import { DRBD_AHEAD_RECORDS_SYNCED_FILE } from '../env/paths.ts';
-import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
-import { readDevices, saveConnectionHistories } from './devices.ts';
+import { DRBD_NEWER_DATA_RECORDS_SYNCED_FILE } from '../env/paths.ts';
+import { readCibFingerprint, readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
+import { readDevicesFromProcDrbd, saveConnectionHistories } from './devices.ts';
 
 /**
  * How often the monitor runs `syncAheadRecords` even if nothing seems to have changed.
@@ -20,7 +20,7 @@ const REPEAT_MS = 120_000;
  *
  * Errors are only logged, because the next monitor operation tries again.
  */
-export async function watchDrbd(env: Env): Promise<void> {
+export async function monitorLocalDrbdDevices(env: Env): Promise<void> {
   try {
     await syncIfChanged(env);
   } catch (error) {
@@ -29,20 +29,20 @@ export async function watchDrbd(env: Env): Promise<void> {
 }
 
 async function syncIfChanged(env: Env): Promise<void> {
-  const devices = readDevices(env);
+  const devices = readDevicesFromProcDrbd(env);
   if (devices === undefined) return;
   saveConnectionHistories(env, devices);
 
   const states = devices.map(({ percent, ...state }) => state);
-  const fingerprint = JSON.stringify([states, readCibFingerprint(env), readRingFingerprint(env)]);
-  const last = env.files.read(DRBD_AHEAD_RECORDS_SYNCED_FILE);
+  const fingerprint = JSON.stringify([states, readCibFingerprint(env), readCorosyncRingFingerprint(env)]);
+  const last = env.files.read(DRBD_NEWER_DATA_RECORDS_SYNCED_FILE);
   const isUnchanged = last.kind === 'ok' && last.value === fingerprint;
   if (isUnchanged && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) return;
 
-  const { syncAheadRecords } = await import('./sync.ts');
-  const synced = await syncAheadRecords(env, 'all');
+  const { syncNewerDataRecordsToCib } = await import('./sync.ts');
+  const synced = await syncNewerDataRecordsToCib(env, 'all');
   if (synced.kind === 'done') {
-    env.files.write(DRBD_AHEAD_RECORDS_SYNCED_FILE, fingerprint);
+    env.files.write(DRBD_NEWER_DATA_RECORDS_SYNCED_FILE, fingerprint);
   } else {
     env.log('info', `the DRBD devices are checked again by the next monitor: ${synced.message}`);
   }

@@ -5,17 +5,17 @@ import type { Env } from '../env/env.ts';
 import { PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { listFencePeerCalls } from './fence-peer-calls.ts';
-import { hasMajority } from './rules/write-quorum.ts';
-import { checkWriteQuorum, releaseWriteGuards } from './store.ts';
-import { switchFencePeerHandlerOff, syncAheadRecords } from './sync.ts';
+import { hasMajorityOfNodes } from './rules/write-quorum.ts';
+import { checkQuorumForCibWrite, releaseWriteGuards } from './store.ts';
+import { switchFencePeerHandlerOff, syncNewerDataRecordsToCib } from './sync.ts';
 
 /** Runs the subcommand of `ganeti-drbd` that `task` names. */
-export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
+export async function runGanetiDrbdSubcommand(env: Env, task: string): Promise<Attempt> {
   switch (task) {
     case 'answer':
       return await answerCalls(env);
     case 'sync':
-      return await syncAheadRecords(env, 'all');
+      return await syncNewerDataRecordsToCib(env, 'all');
     case 'off':
       return await switchFencePeerHandlerOff(env);
     case 'pacemaker-stops':
@@ -39,7 +39,7 @@ export const FENCE_PEER_RETRY_MS = 1_000;
 async function answerCalls(env: Env): Promise<Attempt> {
   for (;;) {
     const before = listFencePeerCalls(env);
-    const attempt = await syncAheadRecords(env, 'handler');
+    const attempt = await syncNewerDataRecordsToCib(env, 'handler');
 
     const pendingPaths = listFencePeerCalls(env).map(({ path }) => path);
     const isAnyAnswered = before.some(({ path }) => !pendingPaths.includes(path));
@@ -61,14 +61,14 @@ async function answerCalls(env: Env): Promise<Attempt> {
  */
 async function prepareStop(env: Env): Promise<Attempt> {
   env.files.write(PACEMAKER_STOPPING_FILE, '');
-  const synced = await syncAheadRecords(env, 'all');
+  const synced = await syncNewerDataRecordsToCib(env, 'all');
 
   // Release the write guards of the other nodes as late as possible. Until Pacemaker shows this node as
   // shutting down, the monitors on those nodes would set their guards again.
-  const writeQuorum = await checkWriteQuorum(env);
+  const writeQuorum = await checkQuorumForCibWrite(env);
   if (writeQuorum.kind !== 'ok') return synced;
 
-  const isMajorityLeft = hasMajority(
+  const isMajorityLeft = hasMajorityOfNodes(
     writeQuorum.value,
     ({ name, shutdown }) => !shutdown && !isSameNode(name, env.host.nodename),
   );

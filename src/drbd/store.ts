@@ -4,31 +4,35 @@
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { readProperties } from '../pacemaker/cib.ts';
+import { queryGanetiHaProperties } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryCorosyncMembers, queryQuorum, readRingSequence } from '../pacemaker/membership.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../permissions/records.ts';
 import { readConnectionHistories } from './devices.ts';
-import { type DrbdCibState, parseDrbdCibState, toWriteGuardPropertyName } from './rules/ahead-records.ts';
 import { hasConnectedSinceBoot } from './rules/connection-history.ts';
-import { findWhyNoWriteQuorum, hasMajority } from './rules/write-quorum.ts';
+import {
+  type DrbdCibState,
+  parseDrbdCibState,
+  toWriteGuardPropertyName,
+} from './rules/newer-data-records.ts';
+import { explainMissingCibWriteQuorum, hasMajorityOfNodes } from './rules/write-quorum.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
 /** Reads the DRBD state from this node's CIB, even without quorum. Undefined if Pacemaker does not answer. */
-export async function queryAheadRecords(env: Env): Promise<DrbdCibState | undefined> {
-  const read = await readProperties(env, CIB_TIMEOUT_MS);
+export async function queryNewerDataRecords(env: Env): Promise<DrbdCibState | undefined> {
+  const read = await queryGanetiHaProperties(env, CIB_TIMEOUT_MS);
   return read.kind === 'ok' ? parseDrbdCibState(read.value) : undefined;
 }
 
 /** Pacemaker's cluster state if this partition has write quorum, or else the reason why it has none. */
-export type WriteQuorum = Result<ClusterState>;
+export type CibWriteQuorumResult = Result<ClusterState>;
 
 /**
  * Checks that this partition has write quorum, which means that a change made to the CIB now will be visible
  * to every later Ganeti master.
  */
-export async function checkWriteQuorum(env: Env): Promise<WriteQuorum> {
+export async function checkQuorumForCibWrite(env: Env): Promise<CibWriteQuorumResult> {
   const [quorum, members, answer] = await Promise.all([
     queryQuorum(env, CIB_TIMEOUT_MS),
     queryCorosyncMembers(env, CIB_TIMEOUT_MS),
@@ -39,7 +43,7 @@ export async function checkWriteQuorum(env: Env): Promise<WriteQuorum> {
   }
 
   const state = answer.value;
-  const why = findWhyNoWriteQuorum({ state, hasQuorum: quorum.value, members: members.value });
+  const why = explainMissingCibWriteQuorum({ state, hasQuorum: quorum.value, members: members.value });
   return why === undefined ? { kind: 'ok', value: state } : failure(why);
 }
 
@@ -60,7 +64,10 @@ export async function commitCibProperties(
   // delivers a write only once the membership has settled, so the partition seen now is the one that received
   // the write.
   const ring = readRingSequence(env);
-  const [writeQuorum, read] = await Promise.all([checkWriteQuorum(env), readProperties(env, CIB_TIMEOUT_MS)]);
+  const [writeQuorum, read] = await Promise.all([
+    checkQuorumForCibWrite(env),
+    queryGanetiHaProperties(env, CIB_TIMEOUT_MS),
+  ]);
   if (writeQuorum.kind === 'failed') return writeQuorum;
   if (read.kind !== 'ok') return failure(read.message);
 
@@ -93,7 +100,7 @@ async function distrustAbsentNodes(
   { guards }: DrbdCibState,
 ): Promise<Attempt> {
   const hasAllRecords =
-    hasMajority(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
+    hasMajorityOfNodes(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
   if (hasAllRecords) return DONE;
 
   const guarded = [...guards.keys()];
@@ -116,11 +123,11 @@ function isOnline({ nodes }: ClusterState, node: string, ganetiNames: readonly s
  * its guard, because a failover of its instances needs the proof that it has not written alone.
  */
 export async function releaseWriteGuards(env: Env, only?: string): Promise<Attempt> {
-  const records = await queryAheadRecords(env);
+  const records = await queryNewerDataRecords(env);
   const guarded = [...(records?.guards.keys() ?? [])];
   if (guarded.length === 0) return DONE;
 
-  const writeQuorum = await checkWriteQuorum(env);
+  const writeQuorum = await checkQuorumForCibWrite(env);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
   const names = guarded

@@ -8,8 +8,8 @@ import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_LOCK_FILE, PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { readProperties } from '../pacemaker/cib.ts';
-import { adjustDevice } from '../permissions/drbd.ts';
+import { queryGanetiHaProperties } from '../pacemaker/cib.ts';
+import { resumeIoOrSetFencingPolicy } from '../permissions/drbd.ts';
 import { deleteProperties } from '../permissions/records.ts';
 import { listActivePauses, parsePause } from '../permissions/rules/overrides.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
@@ -17,51 +17,51 @@ import { withLock } from '../state/lock.ts';
 import {
   type ConfiguredDrbdDevice,
   MAX_PARALLEL_DEVICES,
-  queryDevices,
-  readDevices,
+  queryConfiguredDrbdDevices,
+  readDevicesFromProcDrbd,
   saveConnectionHistories,
 } from './devices.ts';
 import {
   answerFencePeerCall,
   type FencePeerCall,
   listFencePeerCalls,
-  publishSuspendedDevices,
+  reportSuspendedIoAsHealthProblem,
 } from './fence-peer-calls.ts';
-import { readLocalDrbdState, recallUnrecordedWrites, updateLocalDrbdState } from './local-state.ts';
-import { abortMigrationOfDevice, mustYieldToMigrationPeer } from './migration.ts';
+import { readLocalDrbdState, restorePendingNewerDataRecords, updateLocalDrbdState } from './local-state.ts';
+import { abortMigrationOfDevice, mustDelayFencePeerForMigration } from './migration.ts';
 import {
   type DrbdCibState,
   EMPTY_DRBD_CIB_STATE,
-  findAheadRecord,
-  findPeerAheadRecord,
-  formatAheadRecord,
+  findNewerDataRecord,
+  findPeerNewerDataRecord,
+  formatNewerDataRecord,
   parseDrbdCibState,
-  toAheadPropertyName,
+  toNewerDataPropertyName,
   toWriteGuardPropertyName,
-} from './rules/ahead-records.ts';
+} from './rules/newer-data-records.ts';
 import {
-  type AheadSinceByVolume,
+  computePendingNewerDataRecords,
   type DrbdNodeFacts,
   decideFencePeerVerdict,
   type FencePeerVerdict,
   findWriteGuardedVolumes,
   isAwaitingFencePeerVerdict,
   type LocalDevice,
-  listAheadRecordsToStore,
-  listObsoleteAheadRecords,
-  listOwnAheadRecords,
+  listNewerDataRecordsToStore,
+  listObsoleteNewerDataRecords,
+  listOwnNewerDataRecords,
   listRecordsBlockingPromotion,
-  listUnrecordedWrites,
+  type NewerDataSinceMsByVolume,
   type WriteGuardedVolumes,
 } from './rules/node.ts';
-import { hasMajority } from './rules/write-quorum.ts';
+import { hasMajorityOfNodes } from './rules/write-quorum.ts';
 import {
   CIB_TIMEOUT_MS,
-  checkWriteQuorum,
+  type CibWriteQuorumResult,
+  checkQuorumForCibWrite,
   commitCibProperties,
-  queryAheadRecords,
+  queryNewerDataRecords,
   releaseWriteGuards,
-  type WriteQuorum,
 } from './store.ts';
 import {
   disableFencePeerHandler,
@@ -69,15 +69,15 @@ import {
   readOriginalUsermodeHelper,
 } from './usermode-helper.ts';
 
-/** What one run of `syncAheadRecords` has read from DRBD, the CIB and the local state file. */
+/** What one run of `syncNewerDataRecordsToCib` has read from DRBD, the CIB and the local state file. */
 interface DrbdSnapshot extends DrbdNodeFacts {
   readonly calls: readonly FencePeerCall[];
   /** All of Ganeti's devices on this node, including the diskless ones that `devices` leaves out. */
   readonly configured: readonly ConfiguredDrbdDevice[];
-  readonly writeQuorum: WriteQuorum;
+  readonly writeQuorum: CibWriteQuorumResult;
   readonly guardScope: WriteGuardedVolumes;
   /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
-  readonly recorded: AheadSinceByVolume;
+  readonly recorded: NewerDataSinceMsByVolume;
   /**
    * Whether guests should keep writing even if the loss of a DRBD peer cannot be recorded in the CIB. True
    * during a `gnt-ha pause`, in observe mode, and while Pacemaker is being stopped.
@@ -101,7 +101,7 @@ const LOCK_WAIT_MS = 15_000;
  *
  * @returns A failure if any work is left, so that the function must be called again.
  */
-export async function syncAheadRecords(env: Env, scope: SyncScope): Promise<Attempt> {
+export async function syncNewerDataRecordsToCib(env: Env, scope: SyncScope): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, () => runRound(env, scope));
   return attempt ?? failure('another process still works on the DRBD devices');
 }
@@ -130,7 +130,7 @@ async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
   const answered = await answerDevices(env, snapshot, waiting);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
-  const obsolete = listObsoleteAheadRecords(snapshot).map(toAheadPropertyName);
+  const obsolete = listObsoleteNewerDataRecords(snapshot).map(toNewerDataPropertyName);
   const cleaned = await deleteProperties(env, obsolete, CIB_TIMEOUT_MS);
   const guarded = scope === 'all' ? await syncGuard(env, snapshot) : DONE;
 
@@ -146,9 +146,9 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
   const calls = listFencePeerCalls(env);
   const [ownName, queried, cib, writeQuorum] = await Promise.all([
     findOwnName(env, { onNode: undefined }, ganeti.value.nodeList),
-    queryDevices(env),
-    readProperties(env, CIB_TIMEOUT_MS),
-    checkWriteQuorum(env),
+    queryConfiguredDrbdDevices(env),
+    queryGanetiHaProperties(env, CIB_TIMEOUT_MS),
+    checkQuorumForCibWrite(env),
   ]);
   if (ownName.kind !== 'ok') return failure(ownName.text);
   if (queried.kind === 'failed') return queried;
@@ -169,15 +169,15 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
     nowMs,
     devices,
     records,
-    unrecorded: recallUnrecordedWrites(local, records, guardScope, me),
+    unrecorded: restorePendingNewerDataRecords(local, records, guardScope, me),
   };
 
   return {
     kind: 'ok',
     value: {
       ...facts,
-      unrecorded: listUnrecordedWrites(facts),
-      recorded: hasCib ? listOwnAheadRecords(facts) : local.recorded,
+      unrecorded: computePendingNewerDataRecords(facts),
+      recorded: hasCib ? listOwnNewerDataRecords(facts) : local.recorded,
       calls,
       configured: queried.value,
       writeQuorum: hasCib ? writeQuorum : failure('Pacemaker does not answer on this node'),
@@ -217,10 +217,13 @@ function hasActivePause(properties: Readonly<Record<string, string>>, nowMs: num
  */
 function holdDevices(env: Env, because: string): Attempt {
   const calls = listFencePeerCalls(env);
-  const suspended = readDevices(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
+  const suspended = readDevicesFromProcDrbd(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
 
   refuseCallsExcept(env, calls, suspended);
-  publishSuspendedDevices(env, new Map(suspended.map((device) => [device, { kind: 'wait', because }])));
+  reportSuspendedIoAsHealthProblem(
+    env,
+    new Map(suspended.map((device) => [device, { kind: 'wait', because }])),
+  );
   return failure(because);
 }
 
@@ -252,7 +255,7 @@ async function answerDevices(
   // - Those whose peer already has such a record.
   // - Those in a live migration whose guest may run on the other node. Their answer is delayed too.
   const current = waiting.filter(
-    ({ volume }) => findPeerAheadRecord(snapshot.records, volume, me) === undefined,
+    ({ volume }) => findPeerNewerDataRecord(snapshot.records, volume, me) === undefined,
   );
   const yielding = await listYieldingDevices(env, current, calls);
   const toRecord = current.filter((device) => !yielding.includes(device));
@@ -271,7 +274,7 @@ async function answerDevices(
   await mapWithConcurrencyLimit([...verdicts], MAX_PARALLEL_DEVICES, ([device, verdict]) =>
     applyVerdict(env, device, verdict, calls),
   );
-  publishSuspendedDevices(env, verdicts);
+  reportSuspendedIoAsHealthProblem(env, verdicts);
 
   const denied = toRecord.filter((device) => !allowed.includes(device));
   await rollBackRecords(env, snapshot, denied);
@@ -289,7 +292,7 @@ async function listYieldingDevices(
     calls.find((call) => call.minor === minor);
 
   const yields = await Promise.all(
-    devices.map((device) => mustYieldToMigrationPeer(env, device, findCall(device))),
+    devices.map((device) => mustDelayFencePeerForMigration(env, device, findCall(device))),
   );
   return devices.filter((_, index) => yields[index]);
 }
@@ -311,11 +314,11 @@ async function storeRecords(
   devices: readonly LocalDevice[],
 ): Promise<StoredDrbdRecords> {
   const { records, writeQuorum } = snapshot;
-  const due = listAheadRecordsToStore(snapshot, devices);
+  const due = listNewerDataRecordsToStore(snapshot, devices);
   if (due.length === 0) return { records };
   if (writeQuorum.kind === 'failed') return { records, failure: writeQuorum.message };
 
-  const committed = await commitCibProperties(env, due.map(formatAheadRecord));
+  const committed = await commitCibProperties(env, due.map(formatNewerDataRecord));
   return committed.kind === 'failed' ? { records, failure: committed.message } : { records: committed.value };
 }
 
@@ -331,13 +334,13 @@ function saveOutcomeLocally(
   allowed: readonly LocalDevice[],
 ): void {
   const isStored = stored.failure === undefined;
-  const stillDue = isStored ? [] : listAheadRecordsToStore(snapshot, allowed);
+  const stillDue = isStored ? [] : listNewerDataRecordsToStore(snapshot, allowed);
   const unrecorded = Object.fromEntries(stillDue.map(({ volume, sinceMs }) => [volume, sinceMs]));
 
   if (isStored && snapshot.writeQuorum.kind === 'ok') {
     updateLocalDrbdState(env, {
       unrecorded,
-      recorded: listOwnAheadRecords({ ...snapshot, records: stored.records }),
+      recorded: listOwnNewerDataRecords({ ...snapshot, records: stored.records }),
     });
   } else {
     updateLocalDrbdState(env, { unrecorded });
@@ -360,10 +363,10 @@ async function rollBackRecords(
   if (writeQuorum.kind !== 'ok') return;
 
   const hasEarlierWrites = (volume: string): boolean =>
-    volume in unrecorded || findAheadRecord(records, volume, me) !== undefined;
+    volume in unrecorded || findNewerDataRecord(records, volume, me) !== undefined;
   const names = denied
     .filter(({ volume }) => !hasEarlierWrites(volume))
-    .map(({ volume }) => toAheadPropertyName({ volume, node: me }));
+    .map(({ volume }) => toNewerDataPropertyName({ volume, node: me }));
 
   await deleteProperties(env, names, CIB_TIMEOUT_MS);
 }
@@ -392,7 +395,7 @@ async function applyVerdict(
 
   // Resume the I/O directly if there is no fence-peer call to answer. That happens if the handler was killed,
   // or if the kernel called another usermode helper.
-  if (!device.hasPendingCall) await adjustDevice(env, 'resume-io', String(device.minor));
+  if (!device.hasPendingCall) await resumeIoOrSetFencingPolicy(env, 'resume-io', String(device.minor));
 }
 
 /**
@@ -424,7 +427,7 @@ async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise
   if (!records.guards.has(me)) return DONE;
 
   const released = await releaseWriteGuards(env, me);
-  const recordsAfter = await queryAheadRecords(env);
+  const recordsAfter = await queryNewerDataRecords(env);
   if (recordsAfter !== undefined) {
     updateLocalDrbdState(env, { duty: findWriteGuardedVolumes(recordsAfter, me) });
   }
@@ -460,8 +463,8 @@ async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Att
  * Whether a majority of the nodes is online and not shutting down. This node needs such a majority to remove
  * its write guard from the CIB when its own Pacemaker stops.
  */
-function canReleaseLater(writeQuorum: WriteQuorum): boolean {
-  return writeQuorum.kind === 'ok' && hasMajority(writeQuorum.value, ({ shutdown }) => !shutdown);
+function canReleaseLater(writeQuorum: CibWriteQuorumResult): boolean {
+  return writeQuorum.kind === 'ok' && hasMajorityOfNodes(writeQuorum.value, ({ shutdown }) => !shutdown);
 }
 
 /**
@@ -473,7 +476,7 @@ export async function switchFencePeerHandlerOff(env: Env): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, async () => {
     updateLocalDrbdState(env, { duty: { kind: 'none' } });
 
-    const queried = await queryDevices(env);
+    const queried = await queryConfiguredDrbdDevices(env);
     return queried.kind === 'failed' ? queried : await disableFencePeerHandler(env, queried.value);
   });
   return attempt ?? failure('another process still works on the DRBD devices');

@@ -4,7 +4,11 @@ import { type Attempt, DONE } from '../env/attempt.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_HELPER_PATH } from '../env/paths.ts';
-import { adjustDevice, type DeviceAdjustment, setUsermodeHelperParameter } from '../permissions/drbd.ts';
+import {
+  type ResumeIoOrFencingPolicyArgs,
+  resumeIoOrSetFencingPolicy,
+  setUsermodeHelperParameter,
+} from '../permissions/drbd.ts';
 import { type ConfiguredDrbdDevice, MAX_PARALLEL_DEVICES } from './devices.ts';
 import { FENCING_POLICY } from './rules/device.ts';
 
@@ -47,7 +51,7 @@ exit $code
 }
 
 /** Returns the path of the helper that the kernel calls, or undefined if the DRBD module is not loaded. */
-export function readKernelHelper({ files }: Pick<Env, 'files'>): string | undefined {
+export function readActiveUsermodeHelper({ files }: Pick<Env, 'files'>): string | undefined {
   return files.read(HELPER_PARAMETER_FILE).value?.trim();
 }
 
@@ -60,7 +64,7 @@ export function readOriginalUsermodeHelper({ files }: Pick<Env, 'files'>): strin
 }
 
 async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
-  const current = readKernelHelper(env);
+  const current = readActiveUsermodeHelper(env);
   if (current === undefined || current === path) return DONE;
 
   return await setUsermodeHelperParameter(env, HELPER_PARAMETER_FILE, path);
@@ -133,10 +137,10 @@ function setPolicy(env: Env, devices: readonly ConfiguredDrbdDevice[], policy: s
 async function runOnEach(
   env: Env,
   devices: readonly ConfiguredDrbdDevice[],
-  toArgs: (minor: string) => DeviceAdjustment,
+  toArgs: (minor: string) => ResumeIoOrFencingPolicyArgs,
 ): Promise<Attempt> {
   const attempts = await mapWithConcurrencyLimit(devices, MAX_PARALLEL_DEVICES, ({ minor }) =>
-    adjustDevice(env, ...toArgs(String(minor))),
+    resumeIoOrSetFencingPolicy(env, ...toArgs(String(minor))),
   );
   return attempts.find(({ kind }) => kind === 'failed') ?? DONE;
 }

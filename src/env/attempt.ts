@@ -43,7 +43,7 @@ export type Result<T, F extends { readonly kind: string } = Failure> =
  *
  * @param notDone A prefix for the message of a failure, such as `the CIB was not changed`.
  */
-export function toAttempt(result: Result<unknown>, notDone?: string): Attempt {
+export function discardResultValue(result: Result<unknown>, notDone?: string): Attempt {
   if (result.kind === 'ok') return DONE;
   return failure(notDone === undefined ? result.message : `${notDone}: ${result.message}`);
 }

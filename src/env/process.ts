@@ -125,7 +125,7 @@ const FENCED_HOST_TIMEOUT_MS = 200;
  * A fenced host is still asked, and a reply that comes in time is used. Waiting for the full timeout would
  * only delay marking the dead node offline.
  */
-export function shortenUdpTimeoutForFenced(env: Env, addresses: readonly string[]): Env {
+export function shortenUdpTimeoutForFencedHosts(env: Env, addresses: readonly string[]): Env {
   if (addresses.length === 0) return env;
 
   const askUdp = async (question: UdpExchange): Promise<void> => {

@@ -3,7 +3,7 @@
 import type { CommandOutcome, Env } from '../env/env.ts';
 import { describeCommandFailure, runTool } from '../env/tools.ts';
 import { readCibConfigurationFromDisk } from '../pacemaker/cib.ts';
-import { listUsableDevices } from '../pacemaker/fencing.ts';
+import { listUsableFenceDevices } from '../pacemaker/fencing.ts';
 import { type ConfiguredDevice, type FencingSetup, readFencingSetup } from './devices.ts';
 import {
   CIBSECRET_PLACEHOLDER,
@@ -132,7 +132,7 @@ export const STATUS_TIMEOUT_MS = 10_000;
  * name.
  */
 export async function askPowerStatus(env: Env, node: string): Promise<PowerStatus> {
-  const usable = (await listUsableDevices(env, node, LOCAL_TIMEOUT_MS)) ?? [];
+  const usable = (await listUsableFenceDevices(env, node, LOCAL_TIMEOUT_MS)) ?? [];
   const { devices, hasWatchdog } = await readLocalFencingSetup(env);
 
   const trials = await Promise.all(

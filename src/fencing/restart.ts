@@ -10,7 +10,7 @@ import {
 } from '../permissions/pacemaker.ts';
 import { type ConfiguredDevice, isFenceDelayDevice } from './devices.ts';
 import { canReportPowerStatus, queryConfiguredDeviceStatus, readLocalFencingSetup } from './power-status.ts';
-import { listDeviceHosts } from './rules.ts';
+import { listFenceDeviceTargetNodes } from './rules.ts';
 
 /** The timeout for a status query. A working BMC answers within seconds. */
 const TIMEOUT_MS = 10_000;
@@ -57,7 +57,7 @@ async function restartIfAnswering(
   const failedNodes = bans
     .filter(({ resource, kind }) => resource === device.id && kind === 'failed')
     .map(({ node }) => node);
-  const target = listDeviceHosts(device)[0] ?? failedNodes[0];
+  const target = listFenceDeviceTargetNodes(device)[0] ?? failedNodes[0];
   if (target === undefined || failedNodes.length === 0 || !canReportPowerStatus(device)) return false;
 
   const trial = await queryConfiguredDeviceStatus(env, device, target, TIMEOUT_MS);

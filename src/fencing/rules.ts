@@ -42,7 +42,7 @@ function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): Reado
 }
 
 /** Returns the nodes in a device's `pcmk_host_list` and `pcmk_host_map`. */
-export function listDeviceHosts({ options }: Pick<FenceDevice, 'options'>): readonly string[] {
+export function listFenceDeviceTargetNodes({ options }: Pick<FenceDevice, 'options'>): readonly string[] {
   return [...(options.pcmk_host_list?.match(/[^\s;,]+/g) ?? []), ...readHostMap(options).keys()];
 }
 
@@ -51,7 +51,7 @@ export function listDeviceHosts({ options }: Pick<FenceDevice, 'options'>): read
  * Pacemaker asks it at run time.
  */
 export function mayDeviceFenceNode(device: Pick<FenceDevice, 'options'>, node: string): boolean {
-  const hosts = listDeviceHosts(device);
+  const hosts = listFenceDeviceTargetNodes(device);
   return hosts.length === 0 || hosts.some((host) => isSameNode(host, node));
 }
 
@@ -145,7 +145,9 @@ const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
 /**
  * Returns why one of these devices is unsafe even to query, if any is. The text contains no option values.
  */
-export function findUnsafeDevice(devices: readonly FenceDeviceWithAddresses[]): string | undefined {
+export function findWhyDevicesAreUnsafeToQuery(
+  devices: readonly FenceDeviceWithAddresses[],
+): string | undefined {
   for (const device of devices) {
     const fault = findFault(device);
     if (fault !== undefined) return fault;

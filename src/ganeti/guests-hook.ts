@@ -58,7 +58,7 @@ type GuestsQuestion = Extract<
 >;
 
 /**
- * The requests that change something on the node. Send them with `sendGuestsHookChangeRequest`, which first checks
+ * The requests that change something on the node. Send them with `requestGuestOrDrbdChangeOnNode`, which first checks
  * that ganeti-ha is allowed to make the change.
  */
 export type MutatingGuestsHookRequest = Exclude<GuestsHookRequest, GuestsQuestion>;

@@ -3,7 +3,7 @@
 // A large recovery batches several instances into one job, because each job costs a new Python process on the
 // master. After the split, the rest of the code still sees one job for each instance, all with the same ID.
 
-import { findOpcodeSource, type Job, parseTimestampMs } from './job.ts';
+import { findProgramThatSubmittedOpcode, type Job, parseTimestampMs } from './job.ts';
 import { isGanetiHaOpcode } from './jobs.ts';
 
 /** The opcodes of a multi-instance job that belong to one instance, presented as a job of their own. */
@@ -39,7 +39,7 @@ function cutPart(job: Job, start: number, end: number): PerInstanceJobPart {
     opstatus: cut(job.opstatus),
     opresult: cut(job.opresult),
     opexec: cut(job.opexec),
-    source: findOpcodeSource(ops[0] ?? {}),
+    source: findProgramThatSubmittedOpcode(ops[0] ?? {}),
   };
 
   // An opcode is also taken as successful if the next one has a start time. The status alone is not enough,

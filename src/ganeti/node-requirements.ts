@@ -193,7 +193,7 @@ const PATHS_PER_REQUEST = 500;
  * Asks a node which of the required paths and storage it lacks. Returns a failure, and no partial report, if
  * any call to the node fails.
  */
-export async function checkRequirementsOn(
+export async function checkRequirementsOnNode(
   noded: NodedEndpoint,
   needs: readonly string[],
 ): Promise<Result<UnmetRequirementsReport>> {
@@ -323,7 +323,7 @@ export async function checkRequirementsOnNodes(
     const address = config.nodes.get(node)?.primaryIp;
     if (!address) return undefined;
 
-    const answer = await checkRequirementsOn({ env, address, timeoutMs }, wanted);
+    const answer = await checkRequirementsOnNode({ env, address, timeoutMs }, wanted);
     return answer.value;
   };
   const replies = await Promise.all(nodes.map(ask));

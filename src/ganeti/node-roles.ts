@@ -11,7 +11,7 @@ const SERIAL_STEPS_OF_ROLE_CHANGE = 2;
 const SERIAL_STEPS_OF_TAG_CHANGE = 1;
 
 /** The node tags that tell a later master that ganeti-ha marked the node offline, or readmitted it. */
-export interface OfflineHistoryTags {
+export interface OfflineAndReadmitTags {
   /**
    * The node's serial after ganeti-ha marked it offline. A different serial now means that the node was
    * changed again.
@@ -27,7 +27,7 @@ export interface OfflineHistoryTags {
  * Parses the node tags that record that ganeti-ha marked the node offline or set it online again. If there
  * are several tags of one kind, the newest is used, which is the one with the highest serial or timestamp.
  */
-export function readOfflineHistoryTags(tags: readonly string[]): OfflineHistoryTags {
+export function readOfflineHistoryTags(tags: readonly string[]): OfflineAndReadmitTags {
   const readNewest = (kind: TagKind): number | undefined => {
     const numbers = tags.map((tag) => readTagNumber(tag, kind)).filter((number) => number !== undefined);
     return numbers.length === 0 ? undefined : Math.max(...numbers);

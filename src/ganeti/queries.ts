@@ -5,7 +5,7 @@ import type { HypervisorSettings } from './guest-config.ts';
 import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
 import { NAME_SCHEMA, queryRows, STRING_LIST_SCHEMA } from './luxi-table.ts';
-import { type CandidatePoolNode, type OfflineHistoryTags, readOfflineHistoryTags } from './node-roles.ts';
+import { type CandidatePoolNode, type OfflineAndReadmitTags, readOfflineHistoryTags } from './node-roles.ts';
 import type { MasterNetwork } from './noded.ts';
 
 const CLUSTER_INFO = v.object({
@@ -222,7 +222,7 @@ export interface GanetiNode extends CandidatePoolNode {
    * master at that time.
    */
   readonly changedMs: number | undefined;
-  readonly ownershipTags: OfflineHistoryTags;
+  readonly ownershipTags: OfflineAndReadmitTags;
   readonly tags: readonly string[];
 }
 
@@ -294,7 +294,7 @@ function jobsOf(clients: v.InferOutput<typeof CLIENTS>): readonly number[] {
 const INSTANCE_ROW = v.object({ name: NAME_SCHEMA, pnode: NAME_SCHEMA });
 
 /** Returns the primary node of each instance, by the instance's name. Throws LuxiError. */
-export async function queryPrimaries(call: LuxiCall): Promise<ReadonlyMap<string, string>> {
+export async function queryPrimaryNodeByInstance(call: LuxiCall): Promise<ReadonlyMap<string, string>> {
   const rows = await queryRows(call, 'instance', INSTANCE_ROW);
   return new Map(rows.map(({ name, pnode }) => [name, pnode]));
 }

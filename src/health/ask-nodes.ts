@@ -8,12 +8,12 @@ import { parenthesize } from '../env/format.ts';
 import { RESTORE_HOOKS_REMEDY, runHookOn } from '../ganeti/hooks.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
-import { readRingFingerprint } from '../pacemaker/membership.ts';
+import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { isReasonCode } from '../problems/reasons.ts';
 import { advise, formatRemedy } from '../problems/remedy.ts';
-import { NODE_MONITOR_SOURCE, publishProblems, withdrawProblems } from '../state/problems.ts';
+import { deleteProblemFile, NODE_AGENT_PROBLEM_FILE_NAME, writeProblemFile } from '../state/problems.ts';
 import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 import { labelProblemWithReportingNode } from './rules/published-problems.ts';
 
@@ -85,7 +85,7 @@ const REMEDY = v.pipe(
 const PROBLEM = v.object({
   code: v.string(),
   text: TEXT,
-  remedy: v.optional(REMEDY),
+  remedy: v.fallback(v.optional(REMEDY), undefined),
   node: v.optional(TEXT),
   job: v.optional(v.number()),
   topic: v.optional(TEXT),
@@ -144,7 +144,7 @@ export class PollNodeProblemsTask implements PeriodicTask {
   #watchRing(): boolean {
     const env = this.#env;
     const nowMs = env.clock.monotonic();
-    const ring = readRingFingerprint(env);
+    const ring = readCorosyncRingFingerprint(env);
     const isNew = ring !== this.#ring;
 
     this.#ring = ring;
@@ -152,7 +152,7 @@ export class PollNodeProblemsTask implements PeriodicTask {
     if (isNew) this.#ringsMs.push(nowMs);
 
     const isUnstable = this.#ringsMs.length >= UNSTABLE.rings;
-    if (isNew && isUnstable) publishProblems(env, 'own-ring', [UNSTABLE_RING], SILENCE_MS);
+    if (isNew && isUnstable) writeProblemFile(env, 'own-ring', [UNSTABLE_RING], SILENCE_MS);
 
     return isUnstable;
   }
@@ -160,7 +160,7 @@ export class PollNodeProblemsTask implements PeriodicTask {
   /** Forgets which nodes were silent and makes a poll due, because a silent node may have just rejoined. */
   #resetSilence(): void {
     this.#dueMs = 0;
-    for (const node of this.#silentSinceMs.keys()) withdrawProblems(this.#env, `node-${node}`);
+    for (const node of this.#silentSinceMs.keys()) deleteProblemFile(this.#env, `node-${node}`);
     this.#silentSinceMs.clear();
   }
 
@@ -188,7 +188,7 @@ export class PollNodeProblemsTask implements PeriodicTask {
   #publish(node: string, { found, silence }: NodeProblems): void {
     if (silence === undefined) {
       this.#silentSinceMs.delete(node);
-      publishProblems(this.#env, `node-${node}`, found, VALID_MS);
+      writeProblemFile(this.#env, `node-${node}`, found, VALID_MS);
       return;
     }
 
@@ -197,7 +197,7 @@ export class PollNodeProblemsTask implements PeriodicTask {
     this.#silentSinceMs.set(node, sinceMs);
 
     if (nowMs - sinceMs >= SILENCE_MS) {
-      publishProblems(this.#env, `node-${node}`, [...found, silence], VALID_MS);
+      writeProblemFile(this.#env, `node-${node}`, [...found, silence], VALID_MS);
     } else {
       this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
     }
@@ -249,7 +249,7 @@ export function parseNodeProblems(node: string, output: string | undefined): Nod
     if (found.length === MAX.problems) break;
   }
 
-  const hasMonitorReported = valid.some(({ source }) => source === NODE_MONITOR_SOURCE);
+  const hasMonitorReported = valid.some(({ source }) => source === NODE_AGENT_PROBLEM_FILE_NAME);
   if (hasMonitorReported) return { found };
 
   const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known.`;

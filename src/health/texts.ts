@@ -5,7 +5,7 @@ import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, getRemedy, type Problem } from '../problems/problem.ts';
 import { createReasonCodeFilter, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
-import { advise, formatRemedyLines, toSentence } from '../problems/remedy.ts';
+import { advise, ensureFullStop, formatRemedyLines } from '../problems/remedy.ts';
 import type { ClusterHealth } from './rules/health.ts';
 import {
   ALL_FAILOVER_RISK_TEXTS,
@@ -18,7 +18,7 @@ import {
 /** Formats a problem for the terminal: its code and description, with the remedy indented below. */
 export function formatProblemLines(problem: Problem): readonly string[] {
   const remedy = formatRemedyLines(getRemedy(problem)).map((line) => `       ${line}`);
-  return [`${problem.code} ${toSentence(problem.text)}`, ...remedy];
+  return [`${problem.code} ${ensureFullStop(problem.text)}`, ...remedy];
 }
 
 /**
@@ -26,7 +26,7 @@ export function formatProblemLines(problem: Problem): readonly string[] {
  * down, to explain why the health is critical. The extra problem triggers no notification, and its Prometheus
  * alert fires only after two minutes.
  */
-export function listShownProblems(health: ClusterHealth): readonly Problem[] {
+export function listHealthProblemsForDisplay(health: ClusterHealth): readonly Problem[] {
   const { problems } = health;
   const explained = new Set(problems.flatMap((problem) => problem.instances ?? []));
   const down = (health.instances ?? []).filter(isInstanceDown).map(({ instance }) => instance);
@@ -55,7 +55,7 @@ export function mergeSameProblemAcrossNodes(problems: readonly Problem[]): reado
     if (first === undefined) continue;
 
     const nodes = others.map(({ node }) => node).filter((node) => node !== undefined);
-    const text = `${toSentence(first.text)} Also affected: ${formatTruncatedList(nodes)}.`;
+    const text = `${ensureFullStop(first.text)} Also affected: ${formatTruncatedList(nodes)}.`;
     merged.push(nodes.length === 0 ? first : { ...first, text });
   }
 

@@ -15,7 +15,7 @@ import { readHookRequest } from '../ganeti/hooks.ts';
 import { parseJson, toAsciiJson } from '../ganeti/json.ts';
 import { FAULT_STATUSES } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
-import { hasFields, isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
+import { hasFields, isNumber, isText, makeValidatorOptional, readStateFile } from '../state/state-file.ts';
 
 // The directories of the administrator's commands are those of Ganeti's doc/design-repaird.rst.
 const DIAGNOSE_COMMANDS_DIR = '/etc/ganeti/node-diagnose-commands';
@@ -251,9 +251,9 @@ function readRepair(env: Env, file: string): RepairCommandReply | undefined {
 
   const ended = readStateFile<EndedCommand>(env, file, {
     state: (value) => value === 'ended',
-    code: isOptional(isNumber),
+    code: makeValidatorOptional(isNumber),
     output: isText,
-    problem: isOptional(isText),
+    problem: makeValidatorOptional(isText),
   });
   return ended ?? { state: 'interrupted' };
 }

@@ -67,7 +67,7 @@ function store(
 }
 
 /** Implements the hook on a master candidate: stores the master's reports, and returns all stored reports. */
-export function answerFaultReportExchange(env: Pick<Env, 'files' | 'vars'>): readonly StoredFaultReport[] {
+export function storeAndReturnFaultReports(env: Pick<Env, 'files' | 'vars'>): readonly StoredFaultReport[] {
   return store(env, listReports(parseJson(env.vars.GANETI_MAINTD_REPORTS)));
 }
 

@@ -4,7 +4,7 @@ import type { ConnectionHistory } from '../drbd/rules/connection-history.ts';
 import type { Device } from '../drbd/rules/device.ts';
 
 /** What the process of an instance does on one node. */
-export type GuestActivity =
+export type GuestProcessState =
   | 'running'
   /** QEMU has stopped the guest after a disk error or on request, or has never started it. */
   | 'paused'
@@ -24,7 +24,7 @@ export type GuestActivity =
 /** The process of an instance on one node. */
 export interface Guest {
   readonly node: string;
-  readonly activity: GuestActivity;
+  readonly activity: GuestProcessState;
   /** The hypervisor's own name for the state, or the reason why the state is unknown. */
   readonly detail: string;
   /** How long the guest's migration has been transferring memory. */

@@ -5,21 +5,21 @@
 import type { Env, Files } from '../env/env.ts';
 import {
   HOST_SHUTTING_DOWN_FILE,
-  INSTANCE_START_GATE_FILE,
+  INSTANCES_NEEDING_START_CHECK_FILE,
   LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
-  MASTER_STARTED_FILE,
-  MASTER_STARTING_FILE,
+  MASTER_STARTED_MARKER_FILE,
+  MASTER_STARTING_MARKER_FILE,
 } from '../env/paths.ts';
 import { readFileOrEmpty, readUptimeMs } from '../env/process.ts';
 import type { InstanceStateInHook } from '../ganeti/job-preconditions.ts';
 import { findOpcodeOfCurrentHook, type JobProcessEnv } from '../ganeti/jobs.ts';
-import { listSsconfLines } from '../ganeti/ssconf.ts';
+import { readSsconfLinesOrEmpty } from '../ganeti/ssconf.ts';
 import { CIB_FILE } from '../pacemaker/cib.ts';
 import type { CachedInstanceAssessment, InstanceHookFacts } from './rules/instance-hook.ts';
 
 /**
- * Reads the facts for `decideIfOpcodeNeedsCheck` from the hook's variables and this node's files.
+ * Reads the facts for `decideIfOpcodeNeedsSafetyCheck` from the hook's variables and this node's files.
  *
  * @param name The full name of the instance.
  */
@@ -51,7 +51,7 @@ export function readInstanceFromHookVars({ vars, files }: Pick<Env, 'files' | 'v
   return {
     isUp: vars.GANETI_INSTANCE_STATUS === 'up',
     primary,
-    isPrimaryOffline: listSsconfLines(files, 'offline_nodes').includes(primary),
+    isPrimaryOffline: readSsconfLinesOrEmpty(files, 'offline_nodes').includes(primary),
     secondary: vars.GANETI_INSTANCE_SECONDARIES || undefined,
   };
 }
@@ -67,7 +67,7 @@ export function findShuttingDownTargetNode({ vars, files }: Pick<Env, 'files' | 
 }
 
 function readMasterRole(files: Files): InstanceHookFacts['masterRole'] {
-  const isHeld = [MASTER_STARTED_FILE, MASTER_STARTING_FILE].some(
+  const isHeld = [MASTER_STARTED_MARKER_FILE, MASTER_STARTING_MARKER_FILE].some(
     (file) => files.stat(file).kind !== 'missing',
   );
   if (isHeld) return 'held';
@@ -76,11 +76,11 @@ function readMasterRole(files: Files): InstanceHookFacts['masterRole'] {
 }
 
 /**
- * Reads the maintenance daemon's assessment of an instance from the file that `writeInDoubtInstancesFile` writes. Returns
+ * Reads the maintenance daemon's assessment of an instance from the file that `writeInstancesNeedingStartCheck` writes. Returns
  * undefined unless the current daemon process has written that file.
  */
 function readAssessment(files: Files, name: string, primary: string): CachedInstanceAssessment | undefined {
-  const [header = '', ...lines] = readFileOrEmpty({ files }, INSTANCE_START_GATE_FILE).split('\n');
+  const [header = '', ...lines] = readFileOrEmpty({ files }, INSTANCES_NEEDING_START_CHECK_FILE).split('\n');
   const [pid, processStart, beganSeconds] = header.split(' ');
 
   const [currentDaemon] = readFileOrEmpty({ files }, MAINTD_PID_FILE).split('\n');

@@ -26,7 +26,7 @@ function readLastSeen(env: Env): ReadonlyMap<string, GuestLastSeenRunning> {
  *
  * @param lastJob The id of the newest job at the time before the nodes were asked.
  */
-export function updateLastSeen(
+export function computeGuestLastSeenTimes(
   env: Env,
   { cluster, answers, askedMs }: InstanceQueryResults,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
@@ -53,6 +53,9 @@ export function updateLastSeen(
  * Stores when each guest was last seen running. A failed write is safe: with older times, more jobs are
  * suspected of having moved or stopped a guest.
  */
-export function writeLastSeen({ files }: Env, lastSeen: ReadonlyMap<string, GuestLastSeenRunning>): void {
+export function writeGuestLastSeenTimes(
+  { files }: Env,
+  lastSeen: ReadonlyMap<string, GuestLastSeenRunning>,
+): void {
   files.write(GUESTS_LAST_SEEN_FILE, JSON.stringify({ guests: Object.fromEntries(lastSeen) }));
 }

@@ -2,13 +2,13 @@
 // processes, and resumes guests that were left paused.
 
 import { type Attempt, failure } from '../env/attempt.ts';
-import { completeMigration, killGuestProcess, sendGuestsHookChangeRequest } from '../permissions/nodes.ts';
+import { completeMigration, killGuestProcess, requestGuestOrDrbdChangeOnNode } from '../permissions/nodes.ts';
 import { isAllowed, type PermissionContext } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { type NodeQueryContext, toNodedEndpoint } from './ask-nodes.ts';
 import type { Guest, MigrationCleanupPlan } from './facts.ts';
 import type { InstancesSnapshot } from './observe.ts';
-import { describeState } from './rules/health.ts';
+import { describeInstanceState } from './rules/health.ts';
 
 /**
  * Aborts migrations to dead nodes by closing their TCP connections. The guests keep running on the source.
@@ -40,7 +40,7 @@ export async function abortMigrationsToDeadNodes(
     if (node === undefined || port === undefined) return undefined;
 
     const request = { kind: 'close-transfers', addresses, port } as const;
-    const result = await sendGuestsHookChangeRequest(toNodedEndpoint(access, node), situation, request);
+    const result = await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), situation, request);
     const closed = result.kind === 'ok' ? result.value : result;
     if (closed.kind === 'failed') {
       const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
@@ -71,12 +71,12 @@ export async function resumeGuestsPausedByMigration(
     const node = state.kind === 'paused' ? access.config.nodes.get(state.frozenOn ?? '') : undefined;
     if (node === undefined || node.offline) return undefined;
 
-    const result = await sendGuestsHookChangeRequest(toNodedEndpoint(access, node), situation, {
+    const result = await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), situation, {
       kind: 'wake-guest',
       instance,
     });
     if (result.kind === 'ok' && result.value.isRunning) {
-      const text = `it was woken, because ${describeState(state)}`;
+      const text = `it was woken, because ${describeInstanceState(state)}`;
       return { event: 'instance', instance, did: 'woken', text };
     }
 

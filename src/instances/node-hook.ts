@@ -16,7 +16,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { actionsOrderedByMaster } from '../permissions/orders.ts';
 
 /** Carries out the request in the hook's environment. An unknown request is ignored and returns undefined. */
-export async function answerGuestsRequest(
+export async function handleGuestsHookRequest(
   env: Env,
 ): Promise<GuestsHookAnswer<GuestsHookRequest['kind']> | undefined> {
   const request = readHookRequest(env.vars, GUESTS_HOOK_REQUEST_SCHEMA);
@@ -25,7 +25,7 @@ export async function answerGuestsRequest(
     case undefined:
       return undefined;
     case 'report-guests':
-      return await reportGuests(env);
+      return await reportLocalGuestProcesses(env);
     case 'probe-node':
       return { signOfLife: await probeNode(env, request.node) };
     case 'inspect-copies':
@@ -52,7 +52,7 @@ export async function answerGuestsRequest(
 }
 
 /** Returns the state of each QEMU on this node, and the guests that have shut themselves down. */
-export async function reportGuests(env: Env): Promise<GuestsHookAnswer<'report-guests'>> {
+export async function reportLocalGuestProcesses(env: Env): Promise<GuestsHookAnswer<'report-guests'>> {
   const files = env.files.list(`${KVM_DIR}/ctrl`);
   const namesWith = (ending: string): string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));

@@ -5,7 +5,7 @@ import {
   type ConfiguredInstance,
   type InstanceJob,
   queryFailedInstanceJobs,
-  queryJobsOnInstances,
+  queryJobsByInstanceAndOpcode,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
@@ -18,29 +18,29 @@ import {
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { submitJobs } from '../permissions/jobs.ts';
 import {
+  attributeActionToFailedNodes,
+  attributeActionToFencedNodes,
   isAllowed,
   type PermissionContext,
-  withFailedNodesAsCause,
-  withFencedNodesAsCause,
 } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
-import { failDeadJobs } from './dead-jobs.ts';
+import { markDeadJobsAsFailed } from './dead-jobs.ts';
 import type { MigrationCleanupPlan } from './facts.ts';
 import {
   abortMigrationsToDeadNodes,
   killLeftoverProcesses,
   resumeGuestsPausedByMigration,
 } from './migrations.ts';
-import { type InstancesSnapshot, type ObserveRequest, observeInstances } from './observe.ts';
-import { findFailedMigration, groupByInstance } from './rules/jobs.ts';
+import { type InstancesSnapshot, type ObserveInstancesRequest, observeInstances } from './observe.ts';
+import { findFailedMigration, groupJobsByInstance } from './rules/jobs.ts';
 import {
-  decideMirrorJob,
-  findRetryDelayMs,
+  chooseJobToReconnectMirror,
+  computeJobRetryBackoffMs,
   formatReconcileReasonSource,
   type ReconcileJobKind,
 } from './rules/reconnect.ts';
 
-export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
+export interface ReconcileRequest extends Omit<ObserveInstancesRequest, 'reachability'> {
   /** The instances to reconcile. */
   readonly instances: readonly ConfiguredInstance[];
   readonly situation: PermissionContext;
@@ -78,14 +78,19 @@ export async function reconcileInstances(
 
   const woken = await resumeGuestsPausedByMigration(snapshot, situation);
   request.log(woken);
-  const hasDoubtfulJobs = await failDeadJobs(call, snapshot.jobs, env, withFencedNodesAsCause(situation));
+  const hasDoubtfulJobs = await markDeadJobsAsFailed(
+    call,
+    snapshot.jobs,
+    env,
+    attributeActionToFencedNodes(situation),
+  );
   const needsFollowUp = hasDoubtfulJobs || woken.length > 0;
 
   const repairable = request.instances.filter(({ name }) => request.repairable.has(name));
   const endedTransfers = await abortMigrationsToDeadNodes(
     snapshot,
     repairable,
-    withFencedNodesAsCause(situation),
+    attributeActionToFencedNodes(situation),
   );
   request.log(endedTransfers);
 
@@ -115,7 +120,7 @@ function situationFor(
   { primary, secondaries }: ConfiguredInstance,
   { situation }: ReconcileRequest,
 ): PermissionContext {
-  return withFailedNodesAsCause(situation, primary, ...secondaries);
+  return attributeActionToFailedNodes(situation, primary, ...secondaries);
 }
 
 /**
@@ -149,7 +154,7 @@ async function planMirrorJobs(
 ): Promise<readonly ReconcileJob[]> {
   const { instances, access, records } = snapshot;
   const isReachable = createReachableTest(snapshot);
-  const jobsOf = groupByInstance(snapshot.jobs);
+  const jobsOf = groupJobsByInstance(snapshot.jobs);
   const idle = request.instances.filter(
     (instance) => instance.template === 'drbd' && !jobsOf.has(instance.name) && isReachable(instance),
   );
@@ -159,8 +164,11 @@ async function planMirrorJobs(
   const standAlone = idle
     .map(({ name }) => name)
     .filter((name) => instances.get(name)?.apart === 'stand-alone');
-  const moves = await queryJobsOnInstances(call, standAlone, ['INSTANCE_MIGRATE', 'INSTANCE_FAILOVER']);
-  const movesOf = groupByInstance(moves);
+  const moves = await queryJobsByInstanceAndOpcode(call, standAlone, [
+    'INSTANCE_MIGRATE',
+    'INSTANCE_FAILOVER',
+  ]);
+  const movesOf = groupJobsByInstance(moves);
 
   const jobs: ReconcileJob[] = [];
   for (const instance of idle) {
@@ -170,7 +178,7 @@ async function planMirrorJobs(
       request.repairable.has(name) && isAllowed(situationFor(instance, request), 'connect-mirror');
     if (observed === undefined || !mayAct) continue;
 
-    const kind = decideMirrorJob({
+    const kind = chooseJobToReconnectMirror({
       ...observed,
       primary,
       isActive: access?.config.instance(name)?.object.disks_active !== false,
@@ -225,18 +233,18 @@ async function loadRetryDelays(
   const toReconnect = jobs.filter(({ kind }) => kind === 'reconnect').map(({ instance }) => instance.name);
   const [failed, activations] = await Promise.all([
     queryFailedInstanceJobs(call),
-    queryJobsOnInstances(call, toReconnect, ['INSTANCE_ACTIVATE_DISKS']),
+    queryJobsByInstanceAndOpcode(call, toReconnect, ['INSTANCE_ACTIVATE_DISKS']),
   ]);
 
   return (kind, { name }) => {
     const isEarlierAttempt = ({ source, instances }: InstanceJob): boolean =>
       source === formatReconcileReasonSource(kind) && instances.includes(name);
-    if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlierAttempt), nowMs);
+    if (kind !== 'reconnect') return computeJobRetryBackoffMs(failed.filter(isEarlierAttempt), nowMs);
 
     // Count every reconnect job since the DRBD copy became outdated. Even a "successful" one has not helped.
     const sinceMs = snapshot.instances.get(name)?.badCopies?.[0]?.sinceMs ?? 0;
     const earlier = activations.filter((job) => isEarlierAttempt(job) && (job.endedMs ?? nowMs) >= sinceMs);
-    return findRetryDelayMs(earlier, nowMs);
+    return computeJobRetryBackoffMs(earlier, nowMs);
   };
 }
 

@@ -12,7 +12,7 @@ import type { Guest } from './facts.ts';
  *
  * @param busy The names of the instances that have an unfinished job.
  */
-export async function listSilentNodes(
+export async function listUnresponsiveNodes(
   { cluster, answers, access }: InstanceQueryResults,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   busy: Pick<ReadonlySet<string>, 'has'>,

@@ -3,10 +3,10 @@
 import type { Env } from '../env/env.ts';
 import type { NodeWithInstances } from '../ganeti/guest-config.ts';
 import { listRunningOpcodes } from '../ganeti/jobs.ts';
-import { readRingFingerprint } from '../pacemaker/membership.ts';
+import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import {
-  askNode,
+  askNodeForGuestsAndMirrors,
   canPollByStateFingerprint,
   type InstanceQueryResults,
   type NodeQueryContext,
@@ -64,7 +64,7 @@ export class InstancePollTask
   #wasMigrating = false;
   /** Whether a node that is not proven dead failed to answer during the last repair pass. */
   #hasSilentNode = false;
-  #ring: ReturnType<typeof readRingFingerprint> | undefined;
+  #ring: ReturnType<typeof readCorosyncRingFingerprint> | undefined;
 
   constructor(env: Env) {
     this.#env = env;
@@ -89,7 +89,7 @@ export class InstancePollTask
     this.#watchMigrations();
 
     const nowMs = this.#env.clock.monotonic();
-    const ring = readRingFingerprint(this.#env);
+    const ring = readCorosyncRingFingerprint(this.#env);
     this.#isNewRing = ring !== this.#ring;
     if (nowMs < this.#dueMs && !this.#isNewRing) return false;
 
@@ -151,7 +151,7 @@ export class InstancePollTask
     const last = this.#fingerprints.get(name);
     if (last?.isConfirmed === true && last.text === text) return;
 
-    const answer = await askNode(access, node, 'list');
+    const answer = await askNodeForGuestsAndMirrors(access, node, 'list');
     this.#recordAnswer(node, answer);
 
     if (text === undefined || answer.kind !== 'answered' || answer.drbd.size === 0) {

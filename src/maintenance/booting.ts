@@ -59,7 +59,7 @@ export async function waitForBootingNode(
   node: string,
 ): Promise<boolean> {
   const observe = (): Promise<BootState> => observeBootState(watcher.env, ssconf, node);
-  return await awaitBoot(watcher, { ssconf, node, first: await observe() }, observe);
+  return await pollBootingNodeUntilReady(watcher, { ssconf, node, first: await observe() }, observe);
 }
 
 interface BootingNode {
@@ -76,7 +76,7 @@ interface BootingNode {
  *
  * @returns Whether there was any wait.
  */
-export async function awaitBoot(
+export async function pollBootingNodeUntilReady(
   { env, io }: BootWatcher,
   { ssconf, node, first }: BootingNode,
   check: () => Promise<BootState>,

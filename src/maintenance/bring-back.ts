@@ -13,7 +13,7 @@ import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import type { PlacementFacts } from '../placement/facts.ts';
 import { loadJobs } from '../repair/load-jobs.ts';
 import { logEvents } from '../repair/log.ts';
-import { listTagsSinceLeavingNode } from '../state/former-node-tags.ts';
+import { listTagsObsoleteOnReturnToNode } from '../state/former-node-tags.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { moveInstances } from './moves.ts';
 import {
@@ -30,7 +30,7 @@ import {
   observeMaintenancePermissions,
   RUN_NEXT_STEP_NOW,
   repeatUntilDone,
-  runStepOnMaster,
+  runMaintenanceStepOnMaster,
 } from './session.ts';
 import {
   findWhyNodeIsUnavailable,
@@ -76,10 +76,12 @@ const CONNECT_MS = 120_000;
  * Moves instances back to a readmitted node, or removes their old volumes there, as the options say. All
  * persistent state is in Ganeti, so the same command continues after an interruption.
  */
-export function bringInstancesBack(session: NodeMaintenanceSession): Promise<Attempt> {
+export function failBackInstancesToNode(session: NodeMaintenanceSession): Promise<Attempt> {
   const history: StepHistory = { taken: new Map(), failures: new Map() };
   return repeatUntilDone(session, () =>
-    runStepOnMaster(session, (call, ssconf) => takeNextStep(call, { ...session, ssconf }, history)),
+    runMaintenanceStepOnMaster(session, (call, ssconf) =>
+      takeNextStep(call, { ...session, ssconf }, history),
+    ),
   );
 }
 
@@ -203,12 +205,12 @@ async function observeReturn(call: LuxiCall, session: NodeMaintenanceSession): P
 
   const { dueTags } = await loadJobs(call, env, snapshot);
   const hasUnrecordedFailovers = [...dueTags.values()].some(
-    (tags) => listTagsSinceLeavingNode(tags, node).length > 0,
+    (tags) => listTagsObsoleteOnReturnToNode(tags, node).length > 0,
   );
   const isKeptEmpty = entry?.drained === true || isInMaintenance(entry?.tags);
 
   const departed = snapshot.cluster.instances
-    .filter(({ tags }) => listTagsSinceLeavingNode(tags, node).length > 0)
+    .filter(({ tags }) => listTagsObsoleteOnReturnToNode(tags, node).length > 0)
     .map(({ name }) => name);
   const places = await observeMigrationTargets(
     call,

@@ -3,7 +3,7 @@
 import { observeClusterForCli } from '../cluster/observe.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import { readNodeOccupancy } from '../ganeti/guest-config.ts';
+import { readNodeTagsAndInstanceUsage } from '../ganeti/guest-config.ts';
 import { describeSsconfFailure, readSsconf } from '../ganeti/ssconf.ts';
 import { queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { readCorosyncNodes } from '../pacemaker/corosync-conf.ts';
@@ -37,7 +37,7 @@ export async function queryCibSettingsBlockingHa(env: Env): Promise<Search> {
     );
   }
 
-  const inService = [...readNodeOccupancy(env)]
+  const inService = [...readNodeTagsAndInstanceUsage(env)]
     .filter(([, { tags }]) => !isInMaintenance(tags))
     .map(([node]) => node);
   const ids = readCorosyncNodes(env).map(({ id }) => id);
@@ -90,7 +90,7 @@ export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<A
   const ids = [...new Set([...agents, ...placement.brokenDevices, ...disconnected])];
 
   // Reset the fail counts first, and wait for the resource starts that this triggers, so that no start
-  // overlaps with the resource cleanup. See `forgetFailedStarts` for that race.
+  // overlaps with the resource cleanup. See `cleanUpFailedStarts` for that race.
   await liftFailureBans(env, placement, ids);
   const isIdle = await awaitIdle(env, io);
   if (!isIdle) return fail(`is still busy after ${IDLE_TIMEOUT_MS / 60_000} minutes`);

@@ -6,7 +6,7 @@ import type { GanetiNode } from '../ganeti/queries.ts';
 import { queryNodeFaults } from '../incidents/ask-nodes.ts';
 import { planIncidentClosure, planIncidentRetry } from '../incidents/rules/ending.ts';
 import { buildUndrainOpcodes } from '../nodes/members.ts';
-import { advise, formatAdvice } from '../problems/remedy.ts';
+import { advise, formatRemedyForTerminal } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
 import { checkNodeCanBeReadmitted } from './online.ts';
 import { type NodeMaintenanceSession, runJobOnMaster } from './session.ts';
@@ -15,7 +15,10 @@ import { type NodeMaintenanceSession, runJobOnMaster } from './session.ts';
  * Closes the node's incidents: removes their tags, and undrains the node after an evacuation. Changes nothing
  * if the node is offline and fails the checks for setting it online.
  */
-export async function endIncidents(session: NodeMaintenanceSession, entry: GanetiNode): Promise<Attempt> {
+export async function closeNodeIncidents(
+  session: NodeMaintenanceSession,
+  entry: GanetiNode,
+): Promise<Attempt> {
   const { env, io, node, operator, options } = session;
   const ending = options.retry
     ? planIncidentRetry(entry)
@@ -51,7 +54,7 @@ export async function endIncidents(session: NodeMaintenanceSession, entry: Ganet
     io.print('A fault that it still reports is handled again.\n');
   } else if (ending.wasEvacuated && !options.bringBack) {
     const remedy = advise('To return its instances', `gnt-ha readmit --bring-back ${node}`);
-    io.print(`${formatAdvice(remedy)}\n`);
+    io.print(`${formatRemedyForTerminal(remedy)}\n`);
   }
   return DONE;
 }

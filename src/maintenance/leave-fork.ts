@@ -6,7 +6,7 @@ import { readOwnNodeInfo } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { askCandidateCertificates } from '../ganeti/confd.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { followWorkingMaster } from '../master/follow.ts';
+import { followPacemakersMaster } from '../master/follow.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { setOwnGanetiConfigAside } from '../permissions/master.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
@@ -31,7 +31,7 @@ export async function discardForkedConfiguration({
   // Point this node's ssconf at the current master. The `ganeti-node` agent normally does that, but it does
   // not run on a node in standby.
   if (!options.dryRun) {
-    await followWorkingMaster(env, self, 'join');
+    await followPacemakersMaster(env, self, 'join');
   }
 
   const ssconf = readSsconf(env.files).value;

@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { askHail } from '../placement/observe.ts';
+import { askHailForTargetNodes } from '../placement/observe.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
@@ -18,7 +18,7 @@ import {
   type NodeMaintenanceSession,
   RUN_NEXT_STEP_NOW,
   repeatUntilDone,
-  runStepOnMaster,
+  runMaintenanceStepOnMaster,
   withLocalLuxid,
 } from './session.ts';
 import { applyNodeMaintenanceStep, collectMaintenanceFacts } from './steps.ts';
@@ -52,7 +52,7 @@ export function runMaintenanceStep(
 ): Promise<MaintenanceProgress> {
   const { node, options, wanted, isShutdown } = session;
 
-  return runStepOnMaster(session, async (call, ssconf) => {
+  return runMaintenanceStepOnMaster(session, async (call, ssconf) => {
     if (!ssconf.nodeList.includes(node)) return failure(`${node} was removed from Ganeti.`);
 
     const request = { ...session, ssconf };
@@ -78,7 +78,11 @@ async function collectFacts(call: LuxiCall, request: MaintenanceRequest): Promis
 
   const isReadyToMove = facts.node.drained && facts.busy === undefined;
   const needsTargets = wanted === 'on' && (options.dryRun || isReadyToMove);
-  const hail = await askHail(env, facts.places, needsTargets ? listMigrationRequests(facts) : []);
+  const hail = await askHailForTargetNodes(
+    env,
+    facts.places,
+    needsTargets ? listMigrationRequests(facts) : [],
+  );
   if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
 
   return { ...facts, places: { ...facts.places, advice: hail.advice } };

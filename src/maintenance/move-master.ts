@@ -2,7 +2,7 @@
 // master.
 
 import { readPacemakerSetup } from '../check/read-cib.ts';
-import { pollPeers } from '../cluster/peers.ts';
+import { askPeersAndReadOwnConfigSerial } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { findNodesWithState } from '../cluster/rules/snapshot.ts';
 import { listOtherOnlineCandidates } from '../cluster/rules/votes.ts';
@@ -20,7 +20,7 @@ import {
 } from '../incidents/pacemaker.ts';
 import { findPacemakerMasters, queryResourcePlacement } from '../pacemaker/cib.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
-import { adviseOnRefusal } from '../permissions/rules/context.ts';
+import { adviseOnPermissionRefusal } from '../permissions/rules/context.ts';
 import { MASTER_MOVE_REFUSED_MESSAGE } from '../permissions/rules/observe-only.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
@@ -63,7 +63,9 @@ async function tryMove(
   const refusal = findPermissionRefusal(situation, 'move-master-role');
   if (refusal?.kind === 'observe-only') return refuse(MASTER_MOVE_REFUSED_MESSAGE);
   if (refusal !== undefined) {
-    return refuse(formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOnRefusal(refusal)));
+    return refuse(
+      formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOnPermissionRefusal(refusal)),
+    );
   }
 
   const switchover = await observeSwitchoverTargets(env, status.snapshot.ssconf);
@@ -110,7 +112,7 @@ export async function collectPlannedSwitchoverFacts(
 
   const members = findNodesWithState(cluster, 'member');
   const candidates = listOtherOnlineCandidates(ssconf).filter((node) => members.has(node));
-  const poll = await pollPeers(env, ssconf, [
+  const poll = await askPeersAndReadOwnConfigSerial(env, ssconf, [
     { ask: 'confd', nodes: candidates, explainsSilence: true },
     { ask: 'noded', nodes: successors.able },
   ]);

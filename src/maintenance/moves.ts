@@ -18,10 +18,10 @@ import {
   startup,
 } from '../ganeti/opcodes.ts';
 import type { InstanceState } from '../instances/facts.ts';
-import { writeLastSeen } from '../instances/last-seen.ts';
+import { writeGuestLastSeenTimes } from '../instances/last-seen.ts';
 import { resumeGuestsPausedByMigration } from '../instances/migrations.ts';
 import type { InstancesSnapshot } from '../instances/observe.ts';
-import { describeState } from '../instances/rules/health.ts';
+import { describeInstanceState } from '../instances/rules/health.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/log.ts';
 import type { InstanceMove } from './rules/facts.ts';
@@ -104,7 +104,7 @@ async function observeAfterMove(call: LuxiCall, session: NodeMaintenanceSession)
 
   // Save the observed guest states for the maintenance daemon. If an administrator pauses a guest later, the
   // daemon then does not mistake it for one that the migration left paused, and does not resume it.
-  if (snapshot.lastSeen !== undefined) writeLastSeen(env, snapshot.lastSeen);
+  if (snapshot.lastSeen !== undefined) writeGuestLastSeenTimes(env, snapshot.lastSeen);
   return snapshot;
 }
 
@@ -121,7 +121,7 @@ export function checkMoveResult(
 ): Attempt {
   const mustRun = kind === 'migrate' || kind === 'start';
   if (job.kind === 'failed' || !mustRun || after.kind === 'running') return job;
-  return failure(`after its job ${describeState(after)}`);
+  return failure(`after its job ${describeInstanceState(after)}`);
 }
 
 /**

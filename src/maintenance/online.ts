@@ -1,10 +1,10 @@
 // Checks a node that has rejoined, and sets it online in Ganeti.
 
-import { checkRejoinedNode } from '../cluster/luxid.ts';
+import { queryRejoinedNodeHealth } from '../cluster/luxid.ts';
 import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { askNodeWhoIsMaster } from '../cluster/peers.ts';
 import { observePermissionContext } from '../cluster/permission-context.ts';
-import type { RejoinedNodeCheck } from '../cluster/rules/snapshot.ts';
+import type { RejoinedNodeHealthReport } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import { formatTruncatedList } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
@@ -14,7 +14,7 @@ import { inspectCluster } from '../health/inspect.ts';
 import { submitSetOnlineJob } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
-import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
+import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withNodePassLock } from '../state/lock.ts';
 import {
@@ -30,7 +30,7 @@ type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 /** A node that has passed the readmission checks. */
 interface CheckedNode {
   readonly entry: GanetiNode;
-  readonly check: RejoinedNodeCheck;
+  readonly check: RejoinedNodeHealthReport;
 }
 
 /**
@@ -56,7 +56,7 @@ export async function checkNodeCanBeReadmitted(
     );
   }
 
-  const check = await withLocalLuxid(session, (call) => checkRejoinedNode(call, env, ssconf, node));
+  const check = await withLocalLuxid(session, (call) => queryRejoinedNodeHealth(call, env, ssconf, node));
   if (check.kind === 'failed') return refuse(check.message);
 
   const nodes = ganeti.nodes.map((other) => (other === entry ? { ...entry, ...change } : other));
@@ -70,7 +70,7 @@ export async function checkNodeCanBeReadmitted(
 }
 
 /** Sets the node online if it passes the readmission checks, and waits for the job. */
-export async function setOnline(session: NodeMaintenanceSession): Promise<Attempt> {
+export async function setNodeOnline(session: NodeMaintenanceSession): Promise<Attempt> {
   const { io, node, options } = session;
 
   // In a dry run, ignore the node's tags, because a real run would have removed its incident tags by now.
@@ -97,13 +97,15 @@ export async function setOnline(session: NodeMaintenanceSession): Promise<Attemp
 /** Lists the instances whose primary node is still this node, and says how they start. */
 function reportStayedInstances(
   { io, ssconf, node }: NodeMaintenanceSession,
-  { primaries }: RejoinedNodeCheck,
+  { primaries }: RejoinedNodeHealthReport,
 ): void {
   const stayed = [...primaries.keys()].filter((instance) => primaries.get(instance) === node);
   if (stayed.length === 0) return;
 
   const next = isObserveOnly(ssconf.clusterTags)
-    ? formatAdvice(advise('In observe mode, start each one afterwards with', 'gnt-ha repair INSTANCE'))
+    ? formatRemedyForTerminal(
+        advise('In observe mode, start each one afterwards with', 'gnt-ha repair INSTANCE'),
+      )
     : 'Once it is online, those that should run can start.';
   io.print(`Instances that stayed on it: ${formatTruncatedList(stayed)}. ${next}\n`);
 }

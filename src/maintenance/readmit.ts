@@ -5,12 +5,12 @@ import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { readIncidentTags } from '../state/incident-tags.ts';
-import { isInMaintenance, REHEARSAL_TAG } from '../state/maintenance-tags.ts';
+import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../state/maintenance-tags.ts';
 import { waitForBootingNode } from './booting.ts';
-import { bringInstancesBack } from './bring-back.ts';
-import { endIncidents } from './end-incidents.ts';
+import { failBackInstancesToNode } from './bring-back.ts';
+import { closeNodeIncidents } from './end-incidents.ts';
 import { runMaintenance } from './maintain.ts';
-import { setOnline } from './online.ts';
+import { setNodeOnline } from './online.ts';
 import { decideLeaveMaintenance } from './rules/steps.ts';
 import {
   applyChangeThroughLuxid,
@@ -27,7 +27,7 @@ export async function readmit(session: NodeMaintenanceSession): Promise<Attempt>
   const { options } = session;
   const initial = await queryNode(session);
   if (initial.kind === 'failed') return failure(`Nothing was done. ${initial.message}`);
-  if (options.retry) return await endIncidents(session, initial.value);
+  if (options.retry) return await closeNodeIncidents(session, initial.value);
 
   const current = options.dryRun ? initial : await awaitRejoin(session, initial.value);
   if (current.kind === 'failed') return current;
@@ -63,7 +63,7 @@ function listSteps(session: NodeMaintenanceSession, entry: GanetiNode): readonly
   const { offline, drained, tags = [] } = entry;
   const { options } = session;
   const hasIncidents = readIncidentTags(tags).length > 0;
-  const isMaintained = isInMaintenance(tags) || tags.includes(REHEARSAL_TAG);
+  const isMaintained = isInMaintenance(tags) || tags.includes(FENCING_REHEARSAL_TAG);
   const wantsInstanceChanges = options.bringBack || options.removeOldVolumes;
 
   // A dry run does not really set the node online or undrain it, so skip the later steps that need the node
@@ -72,13 +72,13 @@ function listSteps(session: NodeMaintenanceSession, entry: GanetiNode): readonly
   const staysEmpty = options.dryRun && (isMaintained || drained);
 
   const steps: ReadmitStep[] = [];
-  if (hasIncidents) steps.push(() => endIncidents(session, entry));
-  if (offline) steps.push(() => setOnline(session));
+  if (hasIncidents) steps.push(() => closeNodeIncidents(session, entry));
+  if (offline) steps.push(() => setNodeOnline(session));
   if (isMaintained && !staysOffline) {
     steps.push(() => withMaintenanceLock(session, () => runMaintenance(session, 'off')));
   }
   if (wantsInstanceChanges && !staysEmpty) {
-    steps.push(() => withMaintenanceLock(session, () => bringInstancesBack(session)));
+    steps.push(() => withMaintenanceLock(session, () => failBackInstancesToNode(session)));
   }
   return steps;
 }

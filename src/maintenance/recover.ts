@@ -3,7 +3,7 @@
 
 import { observeClusterForCli } from '../cluster/observe.ts';
 import { isPoweredOffByFencing } from '../cluster/rules/dead.ts';
-import { isStayingInCluster } from '../cluster/rules/members.ts';
+import { isMemberAndNotShuttingDown } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { explainNodeState } from '../cluster/rules/node-state.ts';
 import {
@@ -13,8 +13,8 @@ import {
   permissionContextFromSnapshot,
 } from '../cluster/rules/snapshot.ts';
 import { excludeNodes } from '../cluster/rules/votes.ts';
-import { hasMajority } from '../drbd/rules/write-quorum.ts';
-import { queryAheadRecords } from '../drbd/store.ts';
+import { hasMajorityOfNodes } from '../drbd/rules/write-quorum.ts';
+import { queryNewerDataRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
@@ -23,7 +23,7 @@ import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
-import { askNode, inspectInactiveDrbdCopies } from '../instances/ask-nodes.ts';
+import { askNodeForGuestsAndMirrors, inspectInactiveDrbdCopies } from '../instances/ask-nodes.ts';
 import type { UnusableDrbdCopy } from '../instances/facts.ts';
 import { readMirrorConfig } from '../instances/mirrors.ts';
 import {
@@ -40,8 +40,8 @@ import { clearFailedStarts } from '../permissions/pacemaker.ts';
 import { confirmNodeIsOff, grantQuorumToLoneNode } from '../permissions/power.ts';
 import { setProperty } from '../permissions/records.ts';
 import { OFFLINE_LIMIT_LIFT_DURATION_MS } from '../permissions/rules/overrides.ts';
-import { WRITE_TIMEOUT_MS, writeLiftedOfflineLimit } from '../permissions/stored-overrides.ts';
-import { advise, formatAdvice, formatWithRemedy, RUN_ON_MASTER } from '../problems/remedy.ts';
+import { PROPERTY_WRITE_TIMEOUT_MS, writeLiftedOfflineLimit } from '../permissions/stored-overrides.ts';
+import { advise, formatRemedyForTerminal, formatWithRemedy, RUN_ON_MASTER } from '../problems/remedy.ts';
 import {
   areAgentsWaitingForFencing,
   explainRecoveryBlockedByPause,
@@ -86,7 +86,7 @@ export async function mayConfirmNodesOff(
   if (obstacles.length > 0) return false;
 
   for (const other of status.snapshot.cluster.states) {
-    if (other.state === 'member' && !isStayingInCluster(other)) {
+    if (other.state === 'member' && !isMemberAndNotShuttingDown(other)) {
       io.warn(`${other.node} is shutting down. If that costs the quorum, the recovery waits for it.\n`);
     }
   }
@@ -123,14 +123,14 @@ export async function describeUnusableDrbdCopies(
   const access = { env, config };
   const peers = listMirrorPeers(config, node, [...findNodesWithState(cluster, 'member')]);
   const asked = await Promise.all(
-    peers.map(async (peer) => [peer.name, await askNode(access, peer, 'list')] as const),
+    peers.map(async (peer) => [peer.name, await askNodeForGuestsAndMirrors(access, peer, 'list')] as const),
   );
   const [answers, records] = await Promise.all([
     inspectInactiveDrbdCopies(access, new Map(asked)),
-    queryAheadRecords(env),
+    queryNewerDataRecords(env),
   ]);
 
-  const known = { answers, records, hasMajority: hasMajority(cluster.answer.value) };
+  const known = { answers, records, hasMajority: hasMajorityOfNodes(cluster.answer.value) };
   const survivors = new Map(
     peers.flatMap((peer) => peer.drbdDisks.map(({ instance }) => [instance, peer.name] as const)),
   );
@@ -247,7 +247,7 @@ export const NOTHING_CHANGED_MESSAGE = 'Nothing was changed.';
  * The usual proof that a node is off is still required.
  * Scenario: `lifting-the-offline-limit-does-not-confirm-that-a-node-is-off`.
  */
-export async function liftOfflineLimit(
+export async function exemptNodesFromMarkOfflineLimit(
   { env, io, nodes }: RecoverCommandContext,
   { snapshot, plan }: ClusterStatus,
   isDryRun: boolean,
@@ -284,7 +284,7 @@ export async function liftOfflineLimit(
 
     const next =
       state === 'fenced'
-        ? formatAdvice(advise('See', 'gnt-ha status'))
+        ? formatRemedyForTerminal(advise('See', 'gnt-ha status'))
         : formatWithRemedy('It is not fenced', advise('If it is off', `gnt-ha recover ${node}`));
     const exempt = `${isDryRun ? 'would be' : 'is'} exempt from the offline limit`;
     io.print(`${node} ${exempt} for ${OFFLINE_LIMIT_LIFT_DURATION_MS / 60_000} minutes. ${next}\n`);
@@ -419,7 +419,7 @@ async function confirmNodes(
       env,
       formatFencingDelayPropertyName(name),
       formatFencingDelayRecord(over),
-      WRITE_TIMEOUT_MS,
+      PROPERTY_WRITE_TIMEOUT_MS,
     );
   }
   return DONE;

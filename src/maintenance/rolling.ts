@@ -14,7 +14,7 @@ import { formatProblem } from '../problems/problem.ts';
 import { checkNodeCanBeEmptied, runMaintenance } from './maintain.ts';
 import {
   chooseNextNode,
-  findRollingDoneTags,
+  findRollingMaintenanceDoneTags,
   isRebootCommand,
   isRollingMaintenanceAbandoned,
   type RollingMaintenanceNode,
@@ -29,7 +29,7 @@ import {
   REMOTE_COMMAND_TIMEOUT_MS,
   repeatUntilDone,
   runJobOnMaster,
-  runStepOnMaster,
+  runMaintenanceStepOnMaster,
 } from './session.ts';
 import { findWhyNodeIsUnavailable, queryResyncProgress } from './steps.ts';
 
@@ -73,7 +73,7 @@ export async function runRollingMaintenance(
     const turn = { ...session, ssconf, node, run, words };
     const isResumed = tags.includes(formatRollingMaintenanceTag('rolling', run));
     const toCheck = isFirstTurn
-      ? nodes.filter((other) => findRollingDoneTags(other.tags, run).length === 0)
+      ? nodes.filter((other) => findRollingMaintenanceDoneTags(other.tags, run).length === 0)
       : [];
     const allowed = isResumed ? DONE : await checkBeforeTurn(turn, toCheck);
     if (allowed.kind === 'failed') return allowed;
@@ -87,7 +87,7 @@ export async function runRollingMaintenance(
 async function loadProgress(session: MaintenanceSession, run: string): Promise<Result<NodeListing>> {
   const { env, io } = session;
   for (;;) {
-    const listing = await repeatUntilDone(session, () => runStepOnMaster(session, listNodes));
+    const listing = await repeatUntilDone(session, () => runMaintenanceStepOnMaster(session, listNodes));
     if (
       listing.kind === 'failed' ||
       !isRollingMaintenanceAbandoned(listing.value.nodes, run, env.clock.now())
@@ -151,7 +151,7 @@ async function removeProgressTags(
 ): Promise<Attempt> {
   const why = buildMaintenanceJobReason(session, 'all nodes');
   const ops = nodes.flatMap(({ name, tags }) =>
-    changeTags({ kind: 'node', name }, { set: [], remove: findRollingDoneTags(tags, run) }, why),
+    changeTags({ kind: 'node', name }, { set: [], remove: findRollingMaintenanceDoneTags(tags, run) }, why),
   );
 
   const removed = await runJobOnMaster(session, ops);

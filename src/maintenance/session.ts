@@ -15,8 +15,8 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import {
   type ActionInitiator,
+  addPermissionException,
   type PermissionContext,
-  withPermissionException,
 } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
 
@@ -74,7 +74,7 @@ export async function observeMaintenancePermissions(
   maintenance: MaintenanceContext,
 ): Promise<PermissionContext> {
   const situation = await observePermissionContext(maintenance.env, purposeOf(maintenance));
-  return withPermissionException(situation, 'reboot', maintenance.isShutdown === true);
+  return addPermissionException(situation, 'reboot', maintenance.isShutdown === true);
 }
 
 const LUXI_TIMEOUT_MS = 30_000;
@@ -195,7 +195,7 @@ export async function repeatUntilDone<Done extends typeof DONE | Ok<unknown> = t
  * Runs one maintenance step if this host is still the master. Tells the caller to wait and retry if the
  * master is unknown, or if luxid does not answer.
  */
-export async function runStepOnMaster<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
+export async function runMaintenanceStepOnMaster<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
   session: MaintenanceSession,
   step: (call: LuxiCall, ssconf: Ssconf) => Promise<MaintenanceProgress<Done>>,
 ): Promise<MaintenanceProgress<Done>> {

@@ -2,7 +2,7 @@
 // service after its boot.
 
 import { observeClusterForCli } from '../cluster/observe.ts';
-import { isHealthy } from '../cluster/rules/members.ts';
+import { isNodeHealthyMember } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
 import { hasQuorum } from '../cluster/rules/snapshot.ts';
@@ -59,7 +59,7 @@ interface ObservedShutdownNode extends NodeShutdownState {
 }
 
 /** The daemon task that empties a node which is shutting down, and returns it to service after its boot. */
-export class ShutdownTask implements PeriodicTask<RepairSnapshot> {
+export class NodeShutdownTask implements PeriodicTask<RepairSnapshot> {
   readonly name = 'shutdowns';
   /** The time after which a run counts as hung. One run waits for the migrations of a whole node. */
   readonly limitMs = 2 * 3_600_000;
@@ -172,7 +172,7 @@ export class ShutdownTask implements PeriodicTask<RepairSnapshot> {
         name,
         pacemaker,
         isWaiting: pacemaker !== undefined && isWaiting(pacemaker),
-        isHealthy: isHealthy(state),
+        isHealthy: isNodeHealthyMember(state),
         maintainedBy: findMaintenanceOrigin(tags),
       };
     });

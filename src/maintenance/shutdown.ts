@@ -7,7 +7,7 @@ import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.t
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { findMasterSuccessors } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
-import { readDevices } from '../drbd/devices.ts';
+import { readDevicesFromProcDrbd } from '../drbd/devices.ts';
 import type { Attempt } from '../env/attempt.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
@@ -21,7 +21,11 @@ import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { standByForShutdown } from '../permissions/nodes.ts';
 import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
-import { decideShutdownWait, listDisconnectableMinors, type ShutdownFacts } from './rules/shutdown.ts';
+import {
+  decideWhetherShutdownMustWait,
+  listDrbdMinorsSafeToDisconnect,
+  type ShutdownFacts,
+} from './rules/shutdown.ts';
 
 /**
  * How long a shutdown waits for the master role to move. The time is long because the promotable agent may
@@ -57,7 +61,7 @@ interface Shutdown extends OwnNodeIdentity {
  * Takes this node out of service, and returns when it may go down. Never fails, and never waits beyond its
  * timeouts, because it must not prevent a shutdown that the administrator has ordered.
  */
-export async function prepareShutdown(env: Env): Promise<void> {
+export async function prepareHostForShutdown(env: Env): Promise<void> {
   const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return;
 
@@ -100,7 +104,7 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
  * a shutdown, and a guest whose secondary node just vanishes cannot write until DRBD's timeout.
  */
 async function leaveMirrors(env: Env): Promise<void> {
-  const minors = listDisconnectableMinors(readDevices(env) ?? []);
+  const minors = listDrbdMinorsSafeToDisconnect(readDevicesFromProcDrbd(env) ?? []);
   const endMs = env.clock.monotonic() + MAX_MIRRORS_MS;
 
   await mapWithConcurrencyLimit(minors, MIRRORS_AT_ONCE, async (minor) => {
@@ -140,7 +144,7 @@ async function awaitDeparture(shutdown: Shutdown): Promise<void> {
     const facts = await observeDeparture(shutdown);
     const nowMs = clock.monotonic();
     const hasMigrationTimedOut = facts.migration === 'open' && nowMs - beganMs >= migrationMs;
-    const { kind, text } = decideShutdownWait(
+    const { kind, text } = decideWhetherShutdownMustWait(
       hasMigrationTimedOut ? { ...facts, migration: 'ended' } : facts,
     );
 

@@ -2,7 +2,7 @@
 // the role of a sick master to a healthy candidate. The code runs in the monitor of `ganeti-node`, because
 // the maintenance daemon may be the part that is broken.
 
-import { examineQueueDrainFlag } from '../cluster/permission-context.ts';
+import { checkIfJobQueueIsDrained } from '../cluster/permission-context.ts';
 import {
   readHostFaultAttribute,
   readMasterHandoverAttribute,
@@ -13,13 +13,17 @@ import type { Env } from '../env/env.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import {
-  buildMasterPreference,
+  buildPreferredMasterAttribute,
   isSwitchoverUnderWay,
   observeSwitchoverTargets,
   withdrawMasterPreference,
 } from '../incidents/pacemaker.ts';
-import { observeInstances, toMembership } from '../instances/observe.ts';
-import { decideHandover, describeBlockedHandover, type HandoverDecision } from '../master/rules/handover.ts';
+import { observeInstances, toPacemakerMembership } from '../instances/observe.ts';
+import {
+  decideMasterHandover,
+  explainBlockedMasterHandover,
+  type MasterHandoverDecision,
+} from '../master/rules/handover.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
@@ -27,7 +31,7 @@ import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { setPreferredNextMaster } from '../permissions/master.ts';
 import { clearFailedCibWrite } from '../permissions/pacemaker.ts';
 import { deleteAttributeOnNode, setTimestampedAttribute } from '../permissions/records.ts';
-import { withConditions } from '../permissions/rules/context.ts';
+import { addForbiddingConditions } from '../permissions/rules/context.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import type { Problem } from '../problems/problem.ts';
 import { appendEvents } from '../state/event-log.ts';
@@ -75,12 +79,12 @@ export async function reportHostFaultAndHandOverMaster(
   const status = result.value;
   if (status === undefined || !status.snapshot.onMaster) return undefined;
 
-  const decision = decideHandover(status.snapshot, status.successors);
+  const decision = decideMasterHandover(status.snapshot, status.successors);
   if (decision.kind === 'stay') return decision.problem;
   if (decision.kind !== 'offer') return undefined;
 
   const obstacle = await handOver(env, status, decision, sickness);
-  return obstacle === undefined ? undefined : describeBlockedHandover(me, obstacle);
+  return obstacle === undefined ? undefined : explainBlockedMasterHandover(me, obstacle);
 }
 
 async function writeSickMark(
@@ -126,7 +130,7 @@ async function withdrawOffer(env: Env, successor: PacemakerNode): Promise<boolea
 
   const withdrawn = await withdrawMasterPreference(
     env,
-    buildMasterPreference(successor.name, placement),
+    buildPreferredMasterAttribute(successor.name, placement),
     successor,
   );
   return withdrawn.kind === 'done';
@@ -141,14 +145,14 @@ async function withdrawOffer(env: Env, successor: PacemakerNode): Promise<boolea
 async function handOver(
   env: Env,
   status: ClusterStatus,
-  { to: able, waitsForJobs }: Extract<HandoverDecision, { kind: 'offer' }>,
+  { to: able, waitsForJobs }: Extract<MasterHandoverDecision, { kind: 'offer' }>,
   { problem }: HostFault,
 ): Promise<string | undefined> {
   const { snapshot, plan, successors } = status;
   const { ssconf, cluster } = snapshot;
 
   // Read the queue's drain flag from its file, because luxid may not be running on a faulty master.
-  const situation = withConditions(plan.situation, examineQueueDrainFlag(env));
+  const situation = addForbiddingConditions(plan.situation, checkIfJobQueueIsDrained(env));
   const refusal = findPermissionRefusal(situation, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
 
@@ -195,7 +199,7 @@ async function listAwaitedJobs(
 ): Promise<PlannedSwitchoverFacts['jobs']> {
   if (jobs.length === 0) return jobs;
 
-  const membership = toMembership(cluster, ssconf.clusterTags);
+  const membership = toPacemakerMembership(cluster, ssconf.clusterTags);
   const observed = await withLuxi(env, TIMEOUT_MS, (call) => observeInstances(call, { env, membership }));
   if (observed.kind === 'failed') return jobs;
 

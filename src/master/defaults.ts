@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { DAEMON_UTIL_HOOK_PATH, NO_VOTING_FILE } from '../env/paths.ts';
+import { DAEMON_UTIL_HOOK_PATH, NO_VOTING_SHELL_FRAGMENT_FILE } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 
@@ -12,14 +12,14 @@ import type { Problem } from '../problems/problem.ts';
 export const GANETI_DEFAULTS_FILE = '/etc/default/ganeti';
 
 /**
- * The lines in /etc/default/ganeti that make daemon-util source two files: `NO_VOTING_FILE` lets luxid and
+ * The lines in /etc/default/ganeti that make daemon-util source two files: `NO_VOTING_SHELL_FRAGMENT_FILE` lets luxid and
  * wconfd skip the master vote, and `DAEMON_UTIL_HOOK_PATH` ends running jobs after `stop-master`.
  *
  * The block must not contain `=`, because systemd parses the same file for assignments. It must end with
  * status 0, because daemon-util runs under `set -e`.
  */
 export const GANETI_DEFAULTS_BLOCK = `# BEGIN ganeti-ha
-if [ -r ${NO_VOTING_FILE} ]; then . ${NO_VOTING_FILE}; fi
+if [ -r ${NO_VOTING_SHELL_FRAGMENT_FILE} ]; then . ${NO_VOTING_SHELL_FRAGMENT_FILE}; fi
 if [ -r ${DAEMON_UTIL_HOOK_PATH} ]; then . ${DAEMON_UTIL_HOOK_PATH}; fi
 # END ganeti-ha
 `;

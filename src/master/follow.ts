@@ -1,6 +1,6 @@
 // Makes a node that has missed a master failover accept the node on which Pacemaker runs the master role.
 
-import { askPeers, readOwnConfigSerial } from '../cluster/peers.ts';
+import { askPeersAboutMaster, readOwnConfigSerial } from '../cluster/peers.ts';
 import { isMasterMissingFromCandidates } from '../cluster/rules/config-forks.ts';
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { listReportedMasters } from '../cluster/rules/votes.ts';
@@ -10,7 +10,7 @@ import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { listGuestsOn } from '../ganeti/noded.ts';
 import { KVM_DIR } from '../ganeti/qmp.ts';
-import { listSsconfLines, readMasterNode } from '../ganeti/ssconf.ts';
+import { readMasterNode, readSsconfLinesOrEmpty } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../pacemaker/attributes.ts';
@@ -18,9 +18,9 @@ import { listNodesWithHealthyMasterRole, queryResourcePlacement } from '../pacem
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { acceptOtherNodeAsMaster } from '../permissions/master.ts';
-import { deleteAttributeOnNode, setNodeAttribute } from '../permissions/records.ts';
+import { deleteAttributeOnNode, setLocalNodeAttribute } from '../permissions/records.ts';
 import { Reason } from '../problems/codes.ts';
-import { publishOneTimeProblem } from '../state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import { isMasterRoleStarting, markConfigOutdated, readMasterRoleRunState } from '../state/run-state.ts';
 import {
   type FollowMasterTrigger,
@@ -40,7 +40,7 @@ const PACEMAKER_TIMEOUT_MS = 5_000;
  *
  * @returns Whether the name was changed and no master daemon is left.
  */
-export async function followWorkingMaster(
+export async function followPacemakersMaster(
   env: Env,
   self: OwnNodeIdentity,
   occasion: FollowMasterTrigger,
@@ -68,7 +68,7 @@ export async function followWorkingMaster(
   });
   if (followed.kind === 'failed') {
     const text = `${holder.node} is the master, but this node could not give way to it: ${followed.message}`;
-    publishOneTimeProblem(env, { code: Reason.masterDaemonsNotStopped, text });
+    logAndStoreOneTimeProblem(env, { code: Reason.masterDaemonsNotStopped, text });
     return false;
   }
 
@@ -84,7 +84,7 @@ export async function followWorkingMaster(
  *
  * @param ownNode This node's entry in Pacemaker, if it is known.
  */
-export async function publishYieldedToMaster(
+export async function updateYieldedToMasterAttribute(
   env: Env,
   self: OwnNodeIdentity,
   ownNode: PacemakerNode | undefined,
@@ -93,7 +93,7 @@ export async function publishYieldedToMaster(
   const published = ownNode?.attributes[YIELDED_TO_MASTER_ATTRIBUTE];
 
   if (hasGivenWay && published !== self.ssconf.masterNode) {
-    warnIfFailed(env, await setNodeAttribute(env, YIELDED_TO_MASTER_ATTRIBUTE, self.ssconf.masterNode));
+    warnIfFailed(env, await setLocalNodeAttribute(env, YIELDED_TO_MASTER_ATTRIBUTE, self.ssconf.masterNode));
   } else if (!hasGivenWay && ownNode !== undefined && published !== undefined) {
     warnIfFailed(env, await deleteAttributeOnNode(env, ownNode.name, YIELDED_TO_MASTER_ATTRIBUTE));
   }
@@ -104,10 +104,10 @@ export async function publishYieldedToMaster(
  * or maintenance mode, Pacemaker calls no other action that could set it.
  * Scenario: `a-forked-node-that-boots-in-standby-keeps-no-guest-down`.
  */
-export async function publishYieldedToMasterInProbe(context: ActionContext): Promise<void> {
+export async function updateYieldedAttributeInProbe(context: ActionContext): Promise<void> {
   const self = await readOwnNodeInfo(context);
   if (self !== undefined) {
-    await publishYieldedToMaster(context.env, self, undefined);
+    await updateYieldedToMasterAttribute(context.env, self, undefined);
   }
 }
 
@@ -130,7 +130,7 @@ async function isIdle(env: Env, { me, ssconf }: OwnNodeIdentity): Promise<boolea
 
   // Fall back to KVM's pid files to find running guests. noded accepts calls only from master candidates, and
   // may not be running yet after a boot.
-  const hasOnlyKvm = listSsconfLines(env.files, 'hypervisor_list').join() === 'kvm';
+  const hasOnlyKvm = readSsconfLinesOrEmpty(env.files, 'hypervisor_list').join() === 'kvm';
   return hasOnlyKvm && env.files.list(`${KVM_DIR}/pid`).length === 0;
 }
 
@@ -146,7 +146,7 @@ async function askRoleHolder(env: Env, self: OwnNodeIdentity): Promise<MasterRol
   }
 
   const nodes = [holder.node];
-  const answers = await askPeers(env, ssconf, [
+  const answers = await askPeersAboutMaster(env, ssconf, [
     { ask: 'confd', nodes },
     { ask: 'noded', nodes },
     { ask: 'role', nodes, of: me },

@@ -7,7 +7,7 @@ import { describeCommandFailure } from '../env/tools.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { type DaemonProgress, recordDaemonRestart } from '../state/daemon-progress.ts';
+import { type MaintdLiveness, recordDaemonRestart } from '../state/daemon-progress.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 
 /**
@@ -36,7 +36,7 @@ export async function startMaintenanceDaemon({ env, call }: ActionContext): Prom
 /** Replaces a dead or stuck maintenance daemon. Returns the problem that the monitor must report, if any. */
 export async function replaceMaintenanceDaemon(
   context: ActionContext,
-  progress: DaemonProgress,
+  progress: MaintdLiveness,
 ): Promise<Problem | undefined> {
   const { env } = context;
 

@@ -17,18 +17,18 @@ import type { Deadline } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { queryQuorum, readRingFingerprint } from '../pacemaker/membership.ts';
-import { undoSwitchoverDrainOn } from '../permissions/queue.ts';
+import { queryQuorum, readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
+import { undoSwitchoverDrainOnNode } from '../permissions/queue.ts';
 import { Reason } from '../problems/codes.ts';
 import { appendEvents } from '../state/event-log.ts';
-import { publishOneTimeProblem } from '../state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import { readMasterRoleRunState } from '../state/run-state.ts';
 import {
   drainQueue,
-  publishAdminDrain,
-  readDrainRecord,
+  readQueueDrainRecord,
   SWITCHOVER_TIMEOUT_MS,
   type UndrainResult,
+  updateAdminQueueDrainAttribute,
   writeDrainRecord,
 } from './queue-drain.ts';
 import { getOwnPacemakerName, getResourceName } from './score.ts';
@@ -156,7 +156,7 @@ async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Pr
   if (size === 'missing' || size === 0) return { kind: 'nothing' };
   if (typeof size !== 'number') return size;
 
-  return await undoSwitchoverDrainOn(noded);
+  return await undoSwitchoverDrainOnNode(noded);
 }
 
 const POLL_MS = 500;
@@ -174,7 +174,7 @@ const MAX_JOB_START_MS = 3_000;
  * queue.
  */
 async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt | 'quorum-lost'> {
-  const ring = readRingFingerprint(env);
+  const ring = readCorosyncRingFingerprint(env);
   let idleSinceMs: number | undefined;
 
   for (;;) {
@@ -206,7 +206,7 @@ async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt |
 /** Whether this node still has the quorum that it had in the given Corosync ring. */
 async function hasKeptQuorum(env: Env, ring: string | undefined): Promise<boolean> {
   // Quorum cannot be lost without a new Corosync ring, so skip the query while the ring is unchanged.
-  if (readRingFingerprint(env) === ring) return true;
+  if (readCorosyncRingFingerprint(env) === ring) return true;
 
   const answer = await queryQuorum(env, QUORUM_TIMEOUT_MS);
   return answer.kind === 'ok' && answer.value;
@@ -217,7 +217,7 @@ function reportRunningJobs(env: Env, running: readonly UnfinishedJob[]): void {
 
   const jobs = running.map(({ id, summary }) => `${id} ${parenthesize(summary.join(', '))}`).join(', ');
   const text = `jobs still running at the deadline of the switchover: ${jobs}; they fail when they next need the daemons of this node`;
-  publishOneTimeProblem(env, { code: Reason.switchoverLeftJobs, text });
+  logAndStoreOneTimeProblem(env, { code: Reason.switchoverLeftJobs, text });
   appendEvents(env, 'demote', [{ event: 'problem', code: Reason.switchoverLeftJobs, text }]);
 }
 
@@ -248,10 +248,10 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
   if (answer.kind === 'unavailable' || !answer.value.quorum) return;
 
   const drained = await drainQueue(context, isLeaving(context, answer.value));
-  await publishAdminDrain(context, drained.kind === 'administrators', answer.value);
+  await updateAdminQueueDrainAttribute(context, drained.kind === 'administrators', answer.value);
 
   const report = (text: string): void =>
-    publishOneTimeProblem(env, { code: Reason.switchoverLeftJobs, text });
+    logAndStoreOneTimeProblem(env, { code: Reason.switchoverLeftJobs, text });
   if (drained.kind === 'failed') {
     report(`the job queue was not drained for the switchover: ${drained.message}`);
     return;
@@ -272,7 +272,7 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
  */
 async function renewDrainRecord(context: ActionContext): Promise<void> {
   const { env } = context;
-  const drainRecord = readDrainRecord(env);
+  const drainRecord = readQueueDrainRecord(env);
   if (drainRecord === undefined) return;
 
   // Check again that another node can take the master role, since that may have changed during the wait for

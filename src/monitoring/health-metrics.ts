@@ -2,7 +2,7 @@
 
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { hasUnacceptedFailoverRisk } from '../health/rules/instances.ts';
-import { listShownProblems } from '../health/texts.ts';
+import { listHealthProblemsForDisplay } from '../health/texts.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { getRemedy, type Problem } from '../problems/problem.ts';
 import { createReasonCodeFilter, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
@@ -15,7 +15,7 @@ import {
   findRemedyShownWithoutLogin,
   type Metric,
   type Sample,
-  toSamples,
+  toMetricSamples,
   UNPROTECTED_INSTANCE_REASONS,
 } from './metric.ts';
 
@@ -27,7 +27,7 @@ const MAX_NAMED = 200;
  * the label `name`, because Prometheus uses `instance` for the host that it scrapes.
  */
 function listProblems({ health }: ClusterStatusWithFailures): readonly Sample[] {
-  const problems = listShownProblems(health);
+  const problems = listHealthProblemsForDisplay(health);
   const hasPlannedWork = problems.some(createReasonCodeFilter('planned'));
 
   // Equal problems become one sample, because Prometheus rejects all metrics if a series appears twice.
@@ -72,7 +72,7 @@ function sampleRecoveryDuration(view: ClusterStatusWithFailures): readonly Sampl
   const durations = [...steps, ...instances].map(({ seconds }) => seconds);
   if (!durations.every((seconds) => seconds !== null)) return [];
 
-  return toSamples(Math.max(0, ...durations));
+  return toMetricSamples(Math.max(0, ...durations));
 }
 
 /** The metrics about the overall health and the problems, which every node can report. */
@@ -97,7 +97,7 @@ export const INSTANCE_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_down_instances',
     help: 'Number of instances that should run, but are not seen running.',
-    samples: ({ health }) => toSamples(health.instances?.filter(({ isAbsent }) => isAbsent).length),
+    samples: ({ health }) => toMetricSamples(health.instances?.filter(({ isAbsent }) => isAbsent).length),
   },
   {
     name: 'ganeti_ha_observed_instances',

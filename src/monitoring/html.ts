@@ -1,6 +1,6 @@
 // Builds HTML from untrusted text.
 
-import type { Health } from '../health/rules/health.ts';
+import type { HealthLevel } from '../health/rules/health.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { describeRemedyStep, type Remedy } from '../problems/remedy.ts';
 
@@ -39,7 +39,7 @@ export function renderRemedySteps(remedy: Remedy): Html {
 }
 
 /** The colour of an element: a health state, `busy` for work in progress, or `idle` if nothing is to be done. */
-export type StatusColour = Health | 'busy' | 'idle';
+export type StatusColour = HealthLevel | 'busy' | 'idle';
 
 /**
  * Renders a small coloured label. Its default text is the state that the colour stands for, such as

@@ -33,7 +33,7 @@ const NOT_SEEN: HttpAnswer = {
  * Returns the HTTP response for a path. The server has no authentication, so by default the response omits
  * the output of diagnose scripts and any text that users wrote.
  */
-export function answerRequest(
+export function handleHttpRequest(
   path: Exclude<HttpPath, '/why'>,
   view: HttpEndpointData,
   nowMs: number,

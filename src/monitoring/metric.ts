@@ -31,7 +31,7 @@ export interface Metric {
 }
 
 /** Returns one sample with the value, or no sample if the value is unknown. */
-export function toSamples(value: number | boolean | null | undefined): readonly Sample[] {
+export function toMetricSamples(value: number | boolean | null | undefined): readonly Sample[] {
   return value === null || value === undefined ? [] : [{ value: Number(value) }];
 }
 

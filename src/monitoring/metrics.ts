@@ -14,7 +14,7 @@ import {
   countByLabel,
   type Metric,
   type Sample,
-  toSamples,
+  toMetricSamples,
 } from './metric.ts';
 
 function findPacemakerState({ snapshot }: ClusterStatus): ClusterState | undefined {
@@ -26,27 +26,27 @@ const NODE_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_observed_timestamp_seconds',
     help: 'When these numbers were measured, in seconds since 1970.',
-    samples: ({ snapshot }) => toSamples(snapshot.nowMs / 1_000),
+    samples: ({ snapshot }) => toMetricSamples(snapshot.nowMs / 1_000),
   },
   {
     name: 'ganeti_ha_quorum',
     help: '1 if Pacemaker has quorum on this node, otherwise 0.',
-    samples: (view) => toSamples(findPacemakerState(view)?.quorum),
+    samples: (view) => toMetricSamples(findPacemakerState(view)?.quorum),
   },
   {
     name: 'ganeti_ha_tolerable_failures',
     help: 'How many more nodes may fail before quorum is lost.',
-    samples: ({ mayFail }) => toSamples(mayFail),
+    samples: ({ mayFail }) => toMetricSamples(mayFail),
   },
   {
     name: 'ganeti_ha_maintenance_mode',
     help: '1 if the cluster is in Pacemaker maintenance mode, otherwise 0.',
-    samples: (view) => toSamples(findPacemakerState(view)?.maintenanceMode),
+    samples: (view) => toMetricSamples(findPacemakerState(view)?.maintenanceMode),
   },
   {
     name: 'ganeti_ha_successors',
     help: 'Number of nodes that could take the master role now.',
-    samples: ({ successors }) => toSamples(successors?.able.length),
+    samples: ({ successors }) => toMetricSamples(successors?.able.length),
   },
   {
     name: 'ganeti_ha_mode',
@@ -58,7 +58,7 @@ const NODE_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_pauses',
     help: 'Number of active pauses.',
-    samples: (view) => toSamples(listKnownPauses(view)?.length),
+    samples: (view) => toMetricSamples(listKnownPauses(view)?.length),
   },
   {
     name: 'ganeti_ha_pause_end_timestamp_seconds',
@@ -88,7 +88,7 @@ const MASTER_METRICS: readonly Metric[] = [
     name: 'ganeti_ha_unfinished_jobs',
     help: 'Number of unfinished Ganeti jobs of ganeti-ha.',
     samples: ({ snapshot: { ganeti } }) =>
-      toSamples(ganeti?.jobs.filter(({ source }) => isGanetiHaJobSource(source)).length),
+      toMetricSamples(ganeti?.jobs.filter(({ source }) => isGanetiHaJobSource(source)).length),
   },
   {
     name: 'ganeti_ha_node_offline',
@@ -113,7 +113,7 @@ const MASTER_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_offline_limit',
     help: 'How many nodes may be marked offline within ten minutes.',
-    samples: ({ plan }) => toSamples(computeOfflineLimit(plan.input)),
+    samples: ({ plan }) => toMetricSamples(computeOfflineLimit(plan.input)),
   },
   {
     name: 'ganeti_ha_offline_remaining',
@@ -121,7 +121,7 @@ const MASTER_METRICS: readonly Metric[] = [
     samples: ({ plan: { input } }) => {
       const isBlocked =
         findMassFailureCooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
-      return toSamples(
+      return toMetricSamples(
         isBlocked ? 0 : Math.max(0, computeOfflineLimit(input) - listNodesCountedAgainstLimit(input).length),
       );
     },
@@ -133,7 +133,7 @@ const REPAIR_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_last_pass_timestamp_seconds',
     help: 'When the maintenance daemon last checked the instances, in seconds since 1970.',
-    samples: ({ repairs }) => toSamples(repairs && repairs.atMs / 1_000),
+    samples: ({ repairs }) => toMetricSamples(repairs && repairs.atMs / 1_000),
   },
   {
     name: 'ganeti_ha_task_last_success_timestamp_seconds',

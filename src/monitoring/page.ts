@@ -1,7 +1,7 @@
 // Renders the status page `/ui`: the health, the problems, the result of `gnt-ha check`, a card for each
 // node, and the recent node failures.
 
-import { listHealthProblemsNotFromCheck } from '../check/observe.ts';
+import { listProblemsKnownBeforeCheck } from '../check/observe.ts';
 import { CHECKS_BY_CATEGORY } from '../check/rules/all.ts';
 import { PROBLEM_STATUSES } from '../check/rules/finding.ts';
 import { formatAge, formatCount, formatTime, formatTimeOfDay, formatTruncatedList } from '../env/format.ts';
@@ -10,7 +10,7 @@ import { type ClusterHealth, fingerprintCluster } from '../health/rules/health.t
 import { hasUnacceptedFailoverRisk } from '../health/rules/instances.ts';
 import {
   describeFailoverProtection,
-  listShownProblems,
+  listHealthProblemsForDisplay,
   mergeSameProblemAcrossNodes,
 } from '../health/texts.ts';
 import { findOperatingMode } from '../permissions/rules/observe-only.ts';
@@ -56,7 +56,7 @@ ${warnOfOldPass(view, nowMs)}
 <header class="${health.state}">${renderBadge(health.state)} <h1>${describeHealth(health)}</h1>
 ${health.isActing && renderBadge('busy', 'ganeti-ha is working')}</header>
 ${renderTiles(view)}
-${renderProblemSection(listShownProblems(health), shorten)}
+${renderProblemSection(listHealthProblemsForDisplay(health), shorten)}
 ${renderIncidentSection(view)}
 ${renderCheckSection(view, shorten)}
 </div>
@@ -195,7 +195,7 @@ function renderProblemSection(problems: readonly Problem[], shorten: HostNameSho
  */
 function renderCheckAreas(view: ClusterStatusWithFailures): Html {
   const { checked } = view;
-  const isCurrent = checked?.basis.cluster === fingerprintCluster(view, listHealthProblemsNotFromCheck(view));
+  const isCurrent = checked?.basis.cluster === fingerprintCluster(view, listProblemsKnownBeforeCheck(view));
   if (!isCurrent) {
     return html`<p>${renderBadge('unknown')} The cluster has not been checked since its last change.</p>`;
   }

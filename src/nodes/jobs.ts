@@ -25,10 +25,10 @@ import type { Problem } from '../problems/problem.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
 import type { EventLog } from '../state/event-log.ts';
 import {
-  findOfflineDecisionsWithoutJob,
-  isJobAgainstRejoinedNode,
+  findMarkOfflineDecisionsWithoutJob,
   listPendingJobs,
   type PendingJob,
+  wouldJobTakeDownRejoinedNode,
 } from './rules/jobs.ts';
 
 /**
@@ -58,7 +58,7 @@ type JobFollower = NodePassContext & { readonly call: LuxiCall; readonly members
  * Checks the node jobs that this host has submitted earlier: logs how they ended, and reports failures.
  * Cancels the offline and power-off jobs of nodes that have rejoined the cluster. Throws LuxiError.
  */
-export async function checkPendingJobs(pass: JobFollower): Promise<void> {
+export async function checkSubmittedNodeJobs(pass: JobFollower): Promise<void> {
   const { call, eventLog, members } = pass;
   const pending = listPendingJobs(eventLog.entries());
   if (pending.length === 0) return;
@@ -72,7 +72,7 @@ export async function checkPendingJobs(pass: JobFollower): Promise<void> {
     const outcome: JobOutcome = outcomes.get(job.job) ?? { kind: 'gone' };
     if (outcome.kind !== 'unfinished') {
       await recordJobEnd(pass, job, outcome);
-    } else if (isJobAgainstRejoinedNode(job, members)) {
+    } else if (wouldJobTakeDownRejoinedNode(job, members)) {
       await cancelOutdatedJob(pass, job);
     }
   }
@@ -221,12 +221,12 @@ export function describeFailedJob(
  * - Tagging it as offlined by ganeti-ha is unsafe, because somebody may have modified it since.
  * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */
-export async function logUnacknowledgedOfflineJobs(
+export async function logUnacknowledgedMarkOfflineJobs(
   call: LuxiCall,
   nowMs: number,
   eventLog: EventLog,
 ): Promise<void> {
-  const decisions = findOfflineDecisionsWithoutJob(eventLog.entries(), nowMs);
+  const decisions = findMarkOfflineDecisionsWithoutJob(eventLog.entries(), nowMs);
   const known = new Set<number | undefined>();
   for (const entry of eventLog.entries()) {
     if ('job' in entry) known.add(entry.job);

@@ -6,9 +6,9 @@ import type { LuxiError } from '../ganeti/luxi.ts';
 import { type CandidatePoolNode, formatOfflinedTag, needsAutoPromote } from '../ganeti/node-roles.ts';
 import { offlineNode, powerOffNode, setTags, withSuccessDependency } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
-import { withFailedNodesAsCause } from '../permissions/rules/table.ts';
+import { attributeActionToFailedNodes } from '../permissions/rules/table.ts';
 import { type JobSubmissionContext, submitJobOrReportFailure } from './jobs.ts';
-import { listActionsOfKind, type NodePassPlan } from './rules/plan.ts';
+import { listPlannedActionsOfKind, type NodePassPlan } from './rules/plan.ts';
 
 interface OfflineSubmitter extends JobSubmissionContext {
   readonly plan: NodePassPlan;
@@ -27,13 +27,13 @@ type OfflineJobs = ReadonlyMap<string, number>;
  *
  * @throws LuxiError. The jobs that were submitted before the error are in the event log.
  */
-export async function submitOfflineJobs(
+export async function submitMarkOfflineJobs(
   submitter: OfflineSubmitter,
   ganeti: GanetiSnapshot,
 ): Promise<OfflineJobs> {
   const { call, eventLog, plan, isExpired, source, nowMs } = submitter;
   const submitted = new Map<string, number>();
-  const actions = listActionsOfKind(plan, 'mark-offline');
+  const actions = listPlannedActionsOfKind(plan, 'mark-offline');
   if (actions.length === 0) return submitted;
 
   let pool: readonly CandidatePoolNode[] = ganeti.nodes;
@@ -49,7 +49,7 @@ export async function submitOfflineJobs(
 
     const autoPromote = needsAutoPromote(node, pool, poolSize);
     const op = offlineNode(node, { autoPromote }, { source, text: because, nowMs });
-    const situation = withFailedNodesAsCause(submitter.situation, node);
+    const situation = attributeActionToFailedNodes(submitter.situation, node);
     const job = await submitJobOrReportFailure({ ...submitter, situation }, `${node} marked offline`, [op]);
     if (job === undefined) continue;
 
@@ -75,7 +75,7 @@ export async function submitPowerOffJobs(
   const { plan, eventLog, source, nowMs } = submitter;
   const nodes: string[] = [];
 
-  for (const { node, offlineJob: earlierJob } of listActionsOfKind(plan, 'power')) {
+  for (const { node, offlineJob: earlierJob } of listPlannedActionsOfKind(plan, 'power')) {
     const offlineJob = offlineJobs.get(node) ?? earlierJob;
     if (offlineJob === undefined) continue;
 
@@ -110,7 +110,7 @@ export async function tagNodesAsOfflinedByHa(
   const { plan, source, nowMs } = submitter;
   const nodes: string[] = [];
 
-  for (const { node, serial } of listActionsOfKind(plan, 'tag-offline')) {
+  for (const { node, serial } of listPlannedActionsOfKind(plan, 'tag-offline')) {
     const offlineJob = offlineJobs.get(node);
     if (offlineJob === undefined) continue;
 

@@ -10,7 +10,7 @@ import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { Reason } from '../problems/codes.ts';
 import { LocalLogbook, removeLogbook } from '../report/logbook.ts';
-import { readDaemonProgress } from '../state/daemon-progress.ts';
+import { readMaintdLiveness } from '../state/daemon-progress.ts';
 import { withLock } from '../state/lock.ts';
 import { describeReceiver, listReceivers } from '../state/notification-receivers.ts';
 import { deliverWaitingMessages, queueDueNotifications } from './deliver.ts';
@@ -25,7 +25,7 @@ const PROBE_TIMEOUT_MS = 3_000;
  */
 export async function notifyWithoutDaemon(env: Env): Promise<readonly string[]> {
   const { receivers } = listReceivers(env);
-  const isNeeded = receivers.length > 0 && !isOnRemoteNode(env) && readDaemonProgress(env).kind !== 'works';
+  const isNeeded = receivers.length > 0 && !isOnRemoteNode(env) && readMaintdLiveness(env).kind !== 'works';
   const ssconf = readSsconf(env.files).value;
   if (!isNeeded || ssconf === undefined) return [];
 

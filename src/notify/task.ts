@@ -23,8 +23,8 @@ const RETRY_MS = { first: 5_000, max: 60_000 } as const;
 /** How long a message may stay undelivered before that is reported as a problem. */
 const REPORT_AFTER_MS = 600_000;
 
-/** The daemon's task that queues the notifications that are due. `DeliveryTask` sends them. */
-export class NotifyTask implements PeriodicTask {
+/** The daemon's task that queues the notifications that are due. `DeliverNotificationsTask` sends them. */
+export class QueueNotificationsTask implements PeriodicTask {
   readonly name = 'notifications';
   /** The notification receivers (executables in notify.d) that this task found in its last run. */
   receivers: readonly string[] = [];
@@ -83,15 +83,15 @@ export class NotifyTask implements PeriodicTask {
 }
 
 /** The daemon's task that delivers the waiting messages to each receiver, and retries after a failure. */
-export class DeliveryTask implements PeriodicTask {
+export class DeliverNotificationsTask implements PeriodicTask {
   readonly name = 'delivery';
   readonly #env: Env;
   readonly #logbook: LocalLogbook;
-  readonly #notify: NotifyTask;
+  readonly #notify: QueueNotificationsTask;
   /** The next retry for each receiver whose last delivery has failed. `dueMs` is on the monotonic clock. */
   readonly #retries = new Map<string, { dueMs: number; pauseMs: number }>();
 
-  constructor(env: Env, logbook: LocalLogbook, notify: NotifyTask) {
+  constructor(env: Env, logbook: LocalLogbook, notify: QueueNotificationsTask) {
     this.#env = env;
     this.#logbook = logbook;
     this.#notify = notify;

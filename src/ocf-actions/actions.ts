@@ -1,22 +1,22 @@
 // The actions of each agent. A module is loaded only when Pacemaker calls its action.
 
 import type { Agent } from '../ocf/run-agent.ts';
-import { createResultPublisher } from './publish.ts';
+import { createActionProblemFileWriter } from './publish.ts';
 
 /** The actions of `ocf:ganeti:ganeti-node`. The caller adds `meta-data` and `validate-all`. */
-export const nodeActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
+export const nodeAgentActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
   actions: {
     start: async () => (await import('./node.ts')).start,
     stop: async () => (await import('./node.ts')).stop,
     monitor: async () => (await import('./node-monitor.ts')).monitor,
     notify: async () => (await import('./node.ts')).notify,
   },
-  giveUp: async () => (await import('../state/run-state.ts')).markNodeStopped,
-  publish: createResultPublisher('ganeti-node'),
+  giveUp: async () => (await import('../state/run-state.ts')).markNodeResourceStopped,
+  publish: createActionProblemFileWriter('ganeti-node'),
 };
 
 /** The actions of `ocf:ganeti:ganeti-master-promotable`. The caller adds `meta-data` and `validate-all`. */
-export const promotableActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
+export const promotableAgentActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
   actions: {
     start: async () => (await import('./promotable.ts')).start,
     promote: async () => (await import('./promotable.ts')).promote,
@@ -25,16 +25,16 @@ export const promotableActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = 
     monitor: async () => (await import('./promotable-monitor.ts')).monitor,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markMasterAndCloneStopped,
-  publish: createResultPublisher('ganeti-master'),
+  publish: createActionProblemFileWriter('ganeti-master'),
 };
 
 /** The actions of `ocf:ganeti:ganeti-master`. The caller adds `meta-data` and `validate-all`. */
-export const masterActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
+export const masterAgentActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
   actions: {
     start: async () => (await import('./master.ts')).start,
     stop: async () => (await import('./master-stop.ts')).stop,
     monitor: async () => (await import('./master-monitor.ts')).monitor,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markMasterSteppedDown,
-  publish: createResultPublisher('ganeti-master'),
+  publish: createActionProblemFileWriter('ganeti-master'),
 };

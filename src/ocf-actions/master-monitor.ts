@@ -4,10 +4,10 @@ import { isDaemonMonitoringEnabled } from '../cluster/rules/pass-settings.ts';
 import { checkIfMasterIsSelf } from '../cluster/self.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
-import { type ActionResult, actionFailure, degraded, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, degradedResult, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
-import { findRepeatedRestarts, readDaemonProgress } from '../state/daemon-progress.ts';
+import { findMaintdRestartLoop, readMaintdLiveness } from '../state/daemon-progress.ts';
 import { isVotingDisabled, readMasterRoleRunState } from '../state/run-state.ts';
 
 /**
@@ -30,12 +30,15 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const state = readMasterRoleRunState(env);
   const isKnownMaster = !call.probe && state === 'started' && (await checkIfMasterIsSelf(context)) === 'ours';
   if (!isKnownMaster) {
-    const { examineMasterRole } = await import('./master.ts');
+    const { confirmMasterRoleWithPeers } = await import('./master.ts');
 
     // Put one deadline on all queries. Their separate timeouts could add up to more than the action's
     // timeout, and Pacemaker would then kill the monitor before it reports an exit reason.
     const deadline = startDeadline(env.clock, call.timeoutMs, FULL_CHECK_RESERVE_MS);
-    const result = await examineMasterRole({ ...context, env: limitEnvToDeadline(env, deadline) }, state);
+    const result = await confirmMasterRoleWithPeers(
+      { ...context, env: limitEnvToDeadline(env, deadline) },
+      state,
+    );
     if (result !== 'confirmed') return result;
   }
 
@@ -59,13 +62,13 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
  */
 async function watchMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
-  const progress = readDaemonProgress(env);
+  const progress = readMaintdLiveness(env);
   if (progress.kind !== 'works') {
     const { replaceMaintenanceDaemon } = await import('../master/maintd.ts');
     const restartProblem = await replaceMaintenanceDaemon(context, progress);
-    if (restartProblem !== undefined) return degraded(restartProblem);
+    if (restartProblem !== undefined) return degradedResult(restartProblem);
   }
 
-  const problem = findRepeatedRestarts(env);
-  return problem === undefined ? SUCCESS : degraded(problem);
+  const problem = findMaintdRestartLoop(env);
+  return problem === undefined ? SUCCESS : degradedResult(problem);
 }

@@ -1,9 +1,9 @@
 // The start of `ganeti-master`, and the slow path of its monitor, which asks other nodes.
 
 import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
-import { trackCandidatesYetToFollow } from '../cluster/peers.ts';
+import { recordCandidatesUnawareOfMaster } from '../cluster/peers.ts';
 import { describeVotesForOtherMaster } from '../cluster/rules/votes.ts';
-import { detectGanetiPresence, isOnRemoteNode } from '../cluster/self.ts';
+import { detectGanetiInstallState, isOnRemoteNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { readConfig } from '../ganeti/config.ts';
@@ -13,7 +13,7 @@ import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { addGanetiDefaultsBlock } from '../master/defaults.ts';
 import {
   handleFailedNodesAsNewMaster,
-  makeOutdatedNodesVoteForSelf,
+  makeOutdatedNodesVoteForThisNode,
   takeMasterRole,
 } from '../master/failover.ts';
 import { startMaintenanceDaemon } from '../master/maintd.ts';
@@ -37,12 +37,12 @@ import {
 } from '../master/rules/start.ts';
 import {
   decideOwnMasterStatus,
-  needsStartAfterBoot,
+  needsMasterStartAfterBoot,
   wouldProbeReportRoleActive,
 } from '../master/rules/status.ts';
 import { checkStillMaster, restoreMasterDaemons, waitForMasterDaemons } from '../master/start-daemons.ts';
 import { applyMasterStopAction } from '../master/stop-daemons.ts';
-import { blockFencedNodes } from '../nodes/firewall.ts';
+import { firewallFencedNodes } from '../nodes/firewall.ts';
 import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { describeBadSsconf, failForInaccessibleStateFile } from '../ocf/local-file-problems.ts';
 import { warnIfFailed } from '../ocf/log.ts';
@@ -52,7 +52,7 @@ import {
   ExitCode,
   failForMissingGaneti,
   NOT_RUNNING,
-  notRunning,
+  notRunningResult,
   SUCCESS,
   toActionFailure,
 } from '../ocf/result.ts';
@@ -66,8 +66,8 @@ import {
   type MasterRoleRunState,
   markMasterStarted,
   readMasterRoleRunState,
+  runWhileMarkedAsMasterStarting,
   saveMasterIpState,
-  withMasterStartingFile,
 } from '../state/run-state.ts';
 
 const QUORUM_TIMEOUT_MS = 1_500;
@@ -84,7 +84,7 @@ const LUXID_LEFT_RUNNING = toActionFailure({
  *
  * @returns The final result of the monitor, or `confirmed` if this node certainly has the master role.
  */
-export async function examineMasterRole(
+export async function confirmMasterRoleWithPeers(
   context: ActionContext,
   state: MasterRoleRunState,
 ): Promise<ActionResult | 'confirmed'> {
@@ -102,10 +102,10 @@ export async function examineMasterRole(
   // Pacemaker would otherwise see the role active twice, and stop it on the current master too.
   const mayBeReturningMaster = context.call.probe && state !== 'started' && wouldProbeReportRoleActive(role);
   if (mayBeReturningMaster) {
-    const { followWorkingMaster, publishYieldedToMasterInProbe } = await import('../master/follow.ts');
-    const hasGivenWay = await followWorkingMaster(context.env, role, 'claim');
+    const { followPacemakersMaster, updateYieldedAttributeInProbe } = await import('../master/follow.ts');
+    const hasGivenWay = await followPacemakersMaster(context.env, role, 'claim');
     if (hasGivenWay) {
-      await publishYieldedToMasterInProbe(context);
+      await updateYieldedAttributeInProbe(context);
       return NOT_RUNNING;
     }
   }
@@ -148,7 +148,7 @@ async function reportRole(
       if (state === 'stepped-down' && !isLeftRunning) return NOT_RUNNING;
       if (
         state === 'none' &&
-        needsStartAfterBoot(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd'))
+        needsMasterStartAfterBoot(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd'))
       ) {
         return NOT_RUNNING;
       }
@@ -176,7 +176,7 @@ function monitorStaleMaster(
     'warning',
     `GNH109 ${role.me}: ssconf here names this node as master, but ${describeVotesForOtherMaster(role)}`,
   );
-  return notRunning({
+  return notRunningResult({
     code: Reason.masterDisputed,
     text: `ssconf here names this node, but ${describeVotesForOtherMaster(role)} as master; this node is not master.`,
     remedy: advise('If the problem stays, run', 'gnt-cluster redist-conf', role.master),
@@ -189,7 +189,7 @@ function monitorStaleMaster(
  */
 async function beginRole(env: Env, ssconf: Ssconf): Promise<void> {
   warnIfFailed(env, addGanetiDefaultsBlock(env));
-  await trackCandidatesYetToFollow(env, ssconf, 'role-started');
+  await recordCandidatesUnawareOfMaster(env, ssconf, 'role-started');
 }
 
 /**
@@ -243,7 +243,7 @@ async function monitorNonMaster(
     const text = `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master.`;
     const problem = { code: Reason.manualFailover, text };
     const isExpected = isForbiddenByObserveMode(ssconf.clusterTags, 'move-master-role');
-    return notRunning(isExpected ? { ...problem, remedy: advise('No action is needed.') } : problem);
+    return notRunningResult(isExpected ? { ...problem, remedy: advise('No action is needed.') } : problem);
   }
 
   const isCandidate = ssconf.masterCandidates.includes(me);
@@ -281,7 +281,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
-  if (detectGanetiPresence(env) === 'not-installed') {
+  if (detectGanetiInstallState(env) === 'not-installed') {
     return failForMissingGaneti('the master role was not taken');
   }
   if (isOnRemoteNode(env)) {
@@ -293,7 +293,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   }
 
   const deadline = startDeadline(env.clock, call.timeoutMs, 5_000);
-  return await withMasterStartingFile(env, () => startBeforeDeadline(context, deadline));
+  return await runWhileMarkedAsMasterStarting(env, () => startBeforeDeadline(context, deadline));
 }
 
 /** The delay before a second attempt at a failover, and the time that must be left for that attempt. */
@@ -441,7 +441,7 @@ async function applyStart(
     let result = SUCCESS;
     switch (action.do) {
       case 'block-traffic':
-        await blockFencedNodes(
+        await firewallFencedNodes(
           { env, situation, ssconf, eventLog: openEventLog(env, 'master-start') },
           action.cluster.states,
         );
@@ -450,7 +450,7 @@ async function applyStart(
         await applyMasterStopAction(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));
         break;
       case 'claim-votes':
-        result = await makeOutdatedNodesVoteForSelf(env, { ...action, me, ssconf, situation });
+        result = await makeOutdatedNodesVoteForThisNode(env, { ...action, me, ssconf, situation });
         break;
       case 'skip-vote':
         await persistNoVotingOrWarn(context, action.because);

@@ -3,7 +3,7 @@
 import { readCachedNodePassProblems } from '../cluster/node-pass-cache.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
 import { isDaemonMonitoringEnabled } from '../cluster/rules/pass-settings.ts';
-import { detectGanetiPresence, readOwnNodeInfo } from '../cluster/self.ts';
+import { detectGanetiInstallState, readOwnNodeInfo } from '../cluster/self.ts';
 import { OWN_NODE_MARKED_OFFLINE_FILE } from '../env/paths.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
@@ -27,7 +27,7 @@ import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { findHostFault, type HostFault } from '../state/host-faults.ts';
 import { readRepairState } from '../state/repair-state.ts';
-import { checkRunStateReadable, isMasterIpMissing, isNodeStarted } from '../state/run-state.ts';
+import { checkRunStateReadable, isMasterIpMissing, isNodeResourceStarted } from '../state/run-state.ts';
 
 type OwnDaemons = DaemonProblems & { readonly me?: string };
 
@@ -65,7 +65,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 
   const readable = checkRunStateReadable(env);
   if (readable.kind === 'failed') return failForInaccessibleStateFile('read', readable.message);
-  if (!isNodeStarted(env)) return await answerNotStarted(context);
+  if (!isNodeResourceStarted(env)) return await answerNotStarted(context);
 
   const simulated = simulations.active('monitor-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
@@ -118,8 +118,8 @@ function toMonitorResult({ env, simulations }: ActionContext, problems: readonly
 async function watchDrbdIfLoaded({ env }: ActionContext, deadline: Deadline): Promise<void> {
   if (env.files.read('/proc/drbd').kind !== 'ok') return;
 
-  const { watchDrbd } = await import('../drbd/monitor.ts');
-  await watchDrbd(limitEnvToDeadline(env, deadline));
+  const { monitorLocalDrbdDevices } = await import('../drbd/monitor.ts');
+  await monitorLocalDrbdDevices(limitEnvToDeadline(env, deadline));
 }
 
 async function runMonitorPass(
@@ -132,14 +132,14 @@ async function runMonitorPass(
 
 async function answerNotStarted(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
-  if (detectGanetiPresence(env) === 'not-installed') {
+  if (detectGanetiInstallState(env) === 'not-installed') {
     return failForMissingGaneti('the role cannot run here');
   }
 
   const mayHaveGivenWay = env.files.stat(OWN_NODE_MARKED_OFFLINE_FILE).kind === 'file';
   if (mayHaveGivenWay) {
-    const { publishYieldedToMasterInProbe } = await import('../master/follow.ts');
-    await publishYieldedToMasterInProbe(context);
+    const { updateYieldedAttributeInProbe } = await import('../master/follow.ts');
+    await updateYieldedAttributeInProbe(context);
   }
   return NOT_RUNNING;
 }

@@ -4,7 +4,7 @@
 import {
   cacheIdleNodePassResult,
   invalidateNodePassCache,
-  readClusterFingerprints,
+  readMembershipAndCibFingerprints,
 } from '../cluster/node-pass-cache.ts';
 import { observeClusterForAgent } from '../cluster/observe.ts';
 import {
@@ -13,7 +13,7 @@ import {
   readMasterHandoverAttribute,
 } from '../cluster/rules/host-fault-attributes.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { readStateRequiredForOffline } from '../cluster/rules/pass-settings.ts';
+import { readNodeStateNeededToMarkOffline } from '../cluster/rules/pass-settings.ts';
 import { findFencingModeMismatch } from '../cluster/rules/protection.ts';
 import { type ClusterSnapshot, findNodeState, findNodesWithState } from '../cluster/rules/snapshot.ts';
 import { findMasterSuccessors } from '../cluster/rules/successors.ts';
@@ -22,18 +22,18 @@ import { isConnected } from '../drbd/rules/device.ts';
 import type { Env } from '../env/env.ts';
 import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import {
+  LAST_MASTER_FAILOVER_FILE,
   MASTER_IP_MISSING_FILE,
-  MASTER_STARTED_FILE,
+  MASTER_STARTED_MARKER_FILE,
   MASTER_STEPPED_DOWN_FILE,
-  MASTER_TAKEOVER_FILE,
   OWN_NODE_MARKED_OFFLINE_FILE,
 } from '../env/paths.ts';
-import { shortenUdpTimeoutForFenced } from '../env/process.ts';
+import { shortenUdpTimeoutForFencedHosts } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf, type SsconfResult } from '../ganeti/ssconf.ts';
 import { ensureGanetiDefaultsBlock } from '../master/defaults.ts';
-import { followWorkingMaster, publishYieldedToMaster } from '../master/follow.ts';
-import { endNoVoting, mayControlMasterDaemons, reconcileNoVoting } from '../master/no-voting.ts';
+import { followPacemakersMaster, updateYieldedToMasterAttribute } from '../master/follow.ts';
+import { disableNoVotingMode, mayControlMasterDaemons, updateNoVotingMode } from '../master/no-voting.ts';
 import { gatherRoleFactsAndDecide } from '../master/observe.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import {
@@ -42,14 +42,14 @@ import {
   type MasterDaemonCleanupPlan,
 } from '../master/rules/stop.ts';
 import { applyMasterStopAction } from '../master/stop-daemons.ts';
-import { watchMissingNodes } from '../nodes/missing.ts';
+import { probeAndFenceMissingNodes } from '../nodes/missing.ts';
 import { type NodePassReport, runNodePassOnMaster } from '../nodes/pass.ts';
 import {
   checkCloneNotifyEnabled,
+  checkForUnfencedLostMaster,
+  checkLocalConfdAnswers,
   checkLocalNodeOffline,
-  checkMasterFencing,
   checkMasterHasSuccessor,
-  checkOwnConfd,
 } from '../nodes/report.ts';
 import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
@@ -58,7 +58,7 @@ import { MASTER_CANDIDATE_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import { type ClusterStateAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { readBootIdsBeforePowerCycle } from '../pacemaker/power-cycles.ts';
-import { setNodeAttribute } from '../permissions/records.ts';
+import { setLocalNodeAttribute } from '../permissions/records.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
@@ -132,7 +132,7 @@ async function runBoundedPass(
   options: PassOptions,
 ): Promise<readonly Problem[]> {
   const { call } = boundedContext;
-  const changeMarks = readClusterFingerprints(boundedContext.env, options.trigger);
+  const changeMarks = readMembershipAndCibFingerprints(boundedContext.env, options.trigger);
   const read = readSsconf(boundedContext.env.files);
   if (read.kind !== 'ok') return [describeUnusableSsconf(read)];
 
@@ -142,7 +142,7 @@ async function runBoundedPass(
     .map((name) => resolveName(name, ssconf.nodeList))
     .filter((node) => node !== undefined);
   const fencedIps = notified.map((node) => ssconf.primaryIps.get(node)).filter((ip) => ip !== undefined);
-  const env = shortenUdpTimeoutForFenced(boundedContext.env, fencedIps);
+  const env = shortenUdpTimeoutForFencedHosts(boundedContext.env, fencedIps);
 
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: Reason.ownNameUnknown, text: me.text }];
@@ -158,7 +158,7 @@ async function runBoundedPass(
 
   const [report] = await Promise.all([runFullPass(pass), disconnecting]);
   const { reasons, needsRecheck, cluster } = report;
-  await publishYieldedToMaster(env, pass, cluster && findNode(cluster, me.value).pacemaker);
+  await updateYieldedToMasterAttribute(env, pass, cluster && findNode(cluster, me.value).pacemaker);
 
   // Disconnect DRBD from all fenced nodes, because a notification names only one of two that were fenced
   // together.
@@ -191,7 +191,7 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
     return pass;
   }
 
-  await followWorkingMaster(env, pass, isJoining ? 'join' : 'routine');
+  await followPacemakersMaster(env, pass, isJoining ? 'join' : 'routine');
   return { ...pass, ssconf: readSsconf(env.files).value ?? ssconf };
 }
 
@@ -240,7 +240,7 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   const isEligible = isCandidate && mayHoldRole && pass.simulations.active('not-candidate') === undefined;
   await publishCandidateAttribute(pass, isEligible, cluster?.answer);
 
-  const confdProblems = isCandidate ? await checkOwnConfd(pass) : [];
+  const confdProblems = isCandidate ? await checkLocalConfdAnswers(pass) : [];
   const sick = await handleSickness(pass, status, cluster);
   const votingProblems = await updateNoVoting(pass, status, cluster);
 
@@ -259,7 +259,7 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
     // offline.
     ...findFencingModeMismatch(
       clusterForFencing?.answer,
-      readStateRequiredForOffline(ssconf.clusterTags),
+      readNodeStateNeededToMarkOffline(ssconf.clusterTags),
       ssconf.clusterTags,
     ),
     ...confdProblems,
@@ -325,8 +325,8 @@ const PRE_NOTIFY_MS = 3_000;
 export async function disconnectDrbdFromFencedMaster(context: ActionContext): Promise<void> {
   const env = limitEnvToDeadline(context.env, startDeadline(context.env.clock, PRE_NOTIFY_MS, 0));
   const ssconf = readSsconf(env.files).value;
-  const { readDevices } = await import('../drbd/devices.ts');
-  if (ssconf === undefined || readDevices(env)?.some(isConnected) !== true) return;
+  const { readDevicesFromProcDrbd } = await import('../drbd/devices.ts');
+  if (ssconf === undefined || readDevicesFromProcDrbd(env)?.some(isConnected) !== true) return;
 
   const cluster = await observeClusterForAgent({ ...context, env }, ssconf);
   await disconnectMirrors(env, ssconf, [...findNodesWithState(cluster, 'fenced')]);
@@ -368,7 +368,7 @@ async function handleMissingNodes(
   }
 
   const observe = (): Promise<ClusterSnapshot> => observeClusterForAgent(pass, ssconf);
-  return await watchMissingNodes({ ...pass, observe }, cluster);
+  return await probeAndFenceMissingNodes({ ...pass, observe }, cluster);
 }
 
 async function runPassForRole(pass: NodePass, role: MasterDaemonCleanupPlan): Promise<NodePassReport> {
@@ -387,7 +387,7 @@ async function runPassForRole(pass: NodePass, role: MasterDaemonCleanupPlan): Pr
  */
 async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   await publishCandidateAttribute(pass, false, undefined);
-  await publishYieldedToMaster(pass.env, pass, undefined);
+  await updateYieldedToMasterAttribute(pass.env, pass, undefined);
   return await checkLocalNodeOffline(pass);
 }
 
@@ -412,11 +412,11 @@ async function updateNoVoting(
 ): Promise<readonly Problem[]> {
   if (status.kind === 'master') {
     const defaultsProblems = ensureGanetiDefaultsBlock(env);
-    const votingProblems = await reconcileNoVoting(env, ssconf, cluster);
+    const votingProblems = await updateNoVotingMode(env, ssconf, cluster);
     return [...defaultsProblems, ...votingProblems];
   }
 
-  if (status.kind !== 'switchover') endNoVoting(env, 'this node is not master');
+  if (status.kind !== 'switchover') disableNoVotingMode(env, 'this node is not master');
   return [];
 }
 
@@ -430,17 +430,17 @@ async function reconcileRole(pass: NodePass): Promise<MasterDaemonCleanupPlan> {
   // Delete the state files of a former master before the slow queries of other nodes. Deleting them
   // afterwards could remove new files that a failover to this node has written meanwhile.
   if (pass.ssconf.masterNode !== pass.me) {
-    for (const file of [MASTER_STEPPED_DOWN_FILE, MASTER_IP_MISSING_FILE, MASTER_TAKEOVER_FILE]) {
+    for (const file of [MASTER_STEPPED_DOWN_FILE, MASTER_IP_MISSING_FILE, LAST_MASTER_FAILOVER_FILE]) {
       files.remove(file);
     }
   }
 
   const plan = await gatherRoleFactsAndDecide(pass, (facts) => decideRoleAndDaemonCleanup(facts, pass));
 
-  // The master role may have moved while this node was isolated or frozen. Deleting `MASTER_STARTED_FILE`
+  // The master role may have moved while this node was isolated or frozen. Deleting `MASTER_STARTED_MARKER_FILE`
   // makes the next monitor of `ganeti-master` ask the other nodes, and so notice the move too.
   const hasRoleMoved = plan.master.kind === 'stale' && plan.master.contradiction !== undefined;
-  if (hasRoleMoved) files.remove(MASTER_STARTED_FILE);
+  if (hasRoleMoved) files.remove(MASTER_STARTED_MARKER_FILE);
 
   for (const action of plan.actions) await applyMasterStopAction(pass, plan.situation, action);
   return plan;
@@ -463,7 +463,7 @@ async function runNonMasterPass(
   const hasLostQuorum = cluster.answer.kind === 'ok' && !cluster.answer.value.quorum;
   if (hasSteppedDown && hasLostQuorum) await stopMasterWithoutQuorum(pass);
 
-  const fencingProblems = checkMasterFencing(ssconf, cluster);
+  const fencingProblems = checkForUnfencedLostMaster(ssconf, cluster);
   const successorProblems = await checkMasterHasSuccessor(env, ssconf, cluster);
   const reasons = [...fencingProblems, ...successorProblems];
 
@@ -486,6 +486,6 @@ async function publishCandidateAttribute(
   const ownNode = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
   if (ownNode?.attributes[MASTER_CANDIDATE_ATTRIBUTE] === wanted) return;
 
-  const written = await setNodeAttribute(env, MASTER_CANDIDATE_ATTRIBUTE, wanted);
+  const written = await setLocalNodeAttribute(env, MASTER_CANDIDATE_ATTRIBUTE, wanted);
   warnIfFailed(env, written, `node attribute ${MASTER_CANDIDATE_ATTRIBUTE}=${wanted} not set: `);
 }

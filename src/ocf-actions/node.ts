@@ -2,7 +2,7 @@
 
 import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { isDaemonMonitoringEnabled } from '../cluster/rules/pass-settings.ts';
-import { detectGanetiPresence, readOwnNodeInfo } from '../cluster/self.ts';
+import { detectGanetiInstallState, readOwnNodeInfo } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_RESOURCE_STARTED_FILE } from '../env/paths.ts';
 import { VOTING_DAEMONS } from '../ganeti/daemons.ts';
@@ -15,7 +15,11 @@ import { type ActionResult, actionFailure, ExitCode, failForMissingGaneti, SUCCE
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
-import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-state.ts';
+import {
+  isNodeResourceStarted,
+  markNodeResourceStarted,
+  markNodeResourceStopped,
+} from '../state/run-state.ts';
 import { reportStopStateWriteFailure } from './publish.ts';
 
 /**
@@ -26,7 +30,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
-  if (detectGanetiPresence(env) === 'not-installed') {
+  if (detectGanetiInstallState(env) === 'not-installed') {
     return failForMissingGaneti('the role was not started');
   }
 
@@ -38,7 +42,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     if (failed !== undefined) return failed;
   }
 
-  const marked = markNodeStarted(env);
+  const marked = markNodeResourceStarted(env);
   if (marked.kind === 'failed') return failForInaccessibleStateFile('write', marked.message);
   removeTemporaryFiles(env);
 
@@ -81,10 +85,10 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
     await stopMasterWithoutQuorum(context);
   }
 
-  if (!isNodeStarted(env)) return SUCCESS;
+  if (!isNodeResourceStarted(env)) return SUCCESS;
 
   invalidateNodePassCache(env);
-  const removed = markNodeStopped(env);
+  const removed = markNodeResourceStopped(env);
   if (removed.kind === 'failed') reportStopStateWriteFailure(env, removed.message);
   return SUCCESS;
 }
@@ -103,7 +107,7 @@ const PASS_WAIT_MS = 10_000;
 export async function notify(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
   const notification = readNotification(env.vars);
-  if (notification === undefined || !isNodeStarted(env)) return SUCCESS;
+  if (notification === undefined || !isNodeResourceStarted(env)) return SUCCESS;
 
   const master = readMasterNode(env.files);
   if (master.kind !== 'ok') return SUCCESS;
@@ -143,7 +147,7 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
 export async function validateAll({ env, call }: ActionContext): Promise<ActionResult> {
   if (call.checkLevel < 10) return SUCCESS;
 
-  const presence = detectGanetiPresence(env);
+  const presence = detectGanetiInstallState(env);
   if (presence === 'cluster') return SUCCESS;
   if (presence === 'not-installed') return failForMissingGaneti('the role cannot run here');
   return { code: ExitCode.args, reason: describeNodeWithoutCluster('the role cannot run here') };

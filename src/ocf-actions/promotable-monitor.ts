@@ -2,7 +2,7 @@
 
 import { checkIfMasterIsSelf } from '../cluster/self.ts';
 import { QUEUE_DRAINED_FILE, SWITCHOVER_BEGUN_FILE } from '../env/paths.ts';
-import { publishPromotedScore, updatePromotionScore } from '../master/score.ts';
+import { ensureOwnPromotedScore, updatePromotionScoreIfDue } from '../master/score.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
@@ -56,7 +56,7 @@ async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean)
     await undrainIfSwitchoverTimedOut(context);
   }
 
-  await updatePromotionScore(context);
+  await updatePromotionScoreIfDue(context);
   return { code: ExitCode.success };
 }
 
@@ -77,14 +77,14 @@ async function toPromotableResult(
     case ExitCode.degraded: {
       if (!isPromotableStarted(env)) markPromotableStarted(env);
       // Even a probe publishes the score, because Pacemaker demotes a promoted instance that has none.
-      await publishPromotedScore(context);
+      await ensureOwnPromotedScore(context);
       return await undrainThenAnswer(context, result);
     }
     case ExitCode.generic:
       return isPromoted ? { ...result, code: ExitCode.failedPromoted } : result;
     case ExitCode.notRunning:
       if (!isPromotableStarted(env)) return result;
-      if (!call.probe) await updatePromotionScore(context);
+      if (!call.probe) await updatePromotionScoreIfDue(context);
       return { ...result, code: ExitCode.success };
     default:
       return result;

@@ -1,6 +1,6 @@
 // The actions start, stop, promote and demote of `ganeti-master-promotable`.
 
-import { checkIfMasterIsSelf, detectGanetiPresence } from '../cluster/self.ts';
+import { checkIfMasterIsSelf, detectGanetiInstallState } from '../cluster/self.ts';
 import { errorStackOf } from '../env/format.ts';
 import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
@@ -16,18 +16,18 @@ import {
 import {
   deleteDrainRecord,
   findNodesWithAdminQueueDrain,
-  readDrainRecord,
-  restoreAdminDrain,
+  readQueueDrainRecord,
+  restoreAdminQueueDrain,
   undrainQueue,
   writeDrainRecord,
 } from '../master/queue-drain.ts';
 import { describeIdentityLookupFailure } from '../master/rules/start.ts';
 import { decideOwnMasterStatus } from '../master/rules/status.ts';
 import {
-  publishPromotedScore,
-  readPublishedScore,
-  refreshPromotionScore,
-  removeOwnScore,
+  ensureOwnPromotedScore,
+  readCachedPromotionScore,
+  removeOwnPromotionScore,
+  updatePromotionScoreNow,
 } from '../master/score.ts';
 import { limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { failForInaccessibleStateFile } from '../ocf/local-file-problems.ts';
@@ -61,7 +61,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
-  if (detectGanetiPresence(env) === 'not-installed') {
+  if (detectGanetiInstallState(env) === 'not-installed') {
     return failForMissingGaneti('the resource was not started');
   }
 
@@ -93,7 +93,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const active = markPromotableStarted(env);
   if (active.kind === 'failed') return failForInaccessibleStateFile('write', active.message);
 
-  await refreshPromotionScore(context);
+  await updatePromotionScoreNow(context);
   return SUCCESS;
 }
 
@@ -117,17 +117,17 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;
   const deadline = startDeadline(env.clock, call.timeoutMs);
 
-  const mayHaveScore = isPromotableStarted(env) || readPublishedScore(env) !== undefined;
+  const mayHaveScore = isPromotableStarted(env) || readCachedPromotionScore(env) !== undefined;
   const [result] = await Promise.all([
     stopOfMaster(context),
-    mayHaveScore ? removeOwnScore(context, SCORE_TIMEOUT_MS) : undefined,
+    mayHaveScore ? removeOwnPromotionScore(context, SCORE_TIMEOUT_MS) : undefined,
   ]);
   if (result.code !== 0) return result;
 
   const inactive = markPromotableStopped(env);
   if (inactive.kind === 'failed') reportStopStateWriteFailure(env, inactive.message);
 
-  if (readDrainRecord(env)?.leaving === false) {
+  if (readQueueDrainRecord(env)?.leaving === false) {
     await undrainOrWarn({ ...context, env: limitEnvToDeadline(env, deadline) }, STOP_UNDRAIN_TIMEOUT_MS);
   }
   return result;
@@ -170,9 +170,9 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   }
 
   deleteSwitchoverRecord(env);
-  await restoreAdminDrain(context, adminDrains);
+  await restoreAdminQueueDrain(context, adminDrains);
   warnIfFailed(env, markPromotableStarted(env), 'GNH008 run state not written: ');
-  await publishPromotedScore(context);
+  await ensureOwnPromotedScore(context);
   return result;
 }
 
@@ -183,7 +183,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
  */
 function recordUnfinishedFailover({ env }: ActionContext): void {
   if (env.files.stat(DRAIN_FLAG_FILE).kind !== 'file') return;
-  if (readDrainRecord(env) !== undefined) return;
+  if (readQueueDrainRecord(env) !== undefined) return;
 
   const marked = writeDrainRecord(env, { why: 'failover', leaving: false });
   warnIfFailed(env, marked, 'GNH115 the start of the failover could not be recorded: ');
@@ -217,7 +217,7 @@ export async function demote(context: ActionContext): Promise<ActionResult> {
     }
   }
 
-  if (result.code === 0) await runOptionalStep(context, () => refreshPromotionScore(context));
+  if (result.code === 0) await runOptionalStep(context, () => updatePromotionScoreNow(context));
   return result;
 }
 

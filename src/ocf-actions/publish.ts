@@ -5,7 +5,7 @@ import type { Env } from '../env/env.ts';
 import type { OcfCall } from '../ocf/call.ts';
 import { type ActionResult, ExitCode, isFailure } from '../ocf/result.ts';
 import { Reason } from '../problems/codes.ts';
-import { publishOneTimeProblem, publishProblems, withdrawProblems } from '../state/problems.ts';
+import { deleteProblemFile, logAndStoreOneTimeProblem, writeProblemFile } from '../state/problems.ts';
 
 const PUBLISHED_ACTIONS = ['start', 'stop', 'monitor', 'promote', 'demote'];
 
@@ -23,7 +23,7 @@ const MIN_VALID_MS = 90_000;
 type ResultPublisher = (env: Env, call: OcfCall, result: ActionResult) => void;
 
 /** Returns a function that stores the problems found by an OCF action, for `gnt-ha`. It ignores probes. */
-export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master'): ResultPublisher {
+export function createActionProblemFileWriter(resource: 'ganeti-node' | 'ganeti-master'): ResultPublisher {
   const problemSource = `own-${resource}` as const;
   const failureSource = `own-${resource}-failed` as const;
 
@@ -33,7 +33,7 @@ export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master')
     if (!PUBLISHED_ACTIONS.includes(action) || isProbe) return;
 
     if (isFailure(result)) {
-      publishProblems(env, failureSource, [result.reason], FAILURE_MS);
+      writeProblemFile(env, failureSource, [result.reason], FAILURE_MS);
       return;
     }
 
@@ -41,19 +41,19 @@ export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master')
     // stops a resource after every failure, so nobody would otherwise see that record.
     const isStopped = action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning;
     if (isStopped) {
-      withdrawProblems(env, problemSource);
+      deleteProblemFile(env, problemSource);
       return;
     }
 
     const problems = result.found ?? (result.reason ? [result.reason] : []);
-    withdrawProblems(env, failureSource);
-    publishProblems(env, problemSource, problems, Math.max(MIN_VALID_MS, 2 * intervalMs + timeoutMs));
+    deleteProblemFile(env, failureSource);
+    writeProblemFile(env, problemSource, problems, Math.max(MIN_VALID_MS, 2 * intervalMs + timeoutMs));
   };
 }
 
 /** Reports that a resource has stopped, but could not record that in its state file. */
 export function reportStopStateWriteFailure(env: Env, message: string): void {
-  publishOneTimeProblem(env, {
+  logAndStoreOneTimeProblem(env, {
     code: Reason.runStateUnwritable,
     text: `stopped, but not recorded: ${message}.`,
   });

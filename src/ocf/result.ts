@@ -45,7 +45,7 @@ export const SUCCESS: ActionResult = { code: ExitCode.success };
 export const NOT_RUNNING: ActionResult = { code: ExitCode.notRunning };
 
 /** Returns "not running" with a reason, which Pacemaker shows if the resource should be running. */
-export function notRunning(reason: Problem): ActionResult {
+export function notRunningResult(reason: Problem): ActionResult {
   return { code: ExitCode.notRunning, reason };
 }
 
@@ -67,7 +67,7 @@ export function toActionFailure(reason: Problem): ActionResult {
 }
 
 /** Returns a success with a problem that Pacemaker shows but does not act on. */
-export function degraded(reason: Problem): ActionResult {
+export function degradedResult(reason: Problem): ActionResult {
   return { code: ExitCode.degraded, reason };
 }
 

@@ -355,7 +355,10 @@ export const PROPERTY_PREFIX = 'ganeti-ha-';
  * Returns all properties of our set from Pacemaker on this node. The file on disk is not used, because it is
  * outdated if the disk is full.
  */
-export async function readProperties(env: Env, timeoutMs: number): Promise<Result<Record<string, string>>> {
+export async function queryGanetiHaProperties(
+  env: Env,
+  timeoutMs: number,
+): Promise<Result<Record<string, string>>> {
   const read = await queryXml(env, ['cibadmin', '--query', '--local', '--scope', 'crm_config'], timeoutMs);
   if (read.kind === 'failed') return read;
   if (read.value.name !== 'crm_config') return failure('cibadmin printed no crm_config');

@@ -119,7 +119,7 @@ function isCopiedNote(item: ConfItem): item is Extract<ConfItem, { kind: 'text' 
 /**
  * Returns the items of a `node` section with an up-to-date comment that lists the node's addresses in Ganeti.
  */
-export function withGanetiAddressesComment(
+export function updateGanetiAddressesComment(
   items: readonly ConfItem[],
   inGaneti: readonly string[],
 ): readonly ConfItem[] {

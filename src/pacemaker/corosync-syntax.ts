@@ -13,11 +13,11 @@ export type ConfItem =
   /** A comment, or a line that we do not understand. */
   | { readonly kind: 'text'; readonly text: string };
 
-export function section(name: string, items: readonly ConfItem[]): ConfSection {
+export function createConfSection(name: string, items: readonly ConfItem[]): ConfSection {
   return { kind: 'section', name, items };
 }
 
-export function setting(name: string, value: string | number): ConfItem {
+export function createConfSetting(name: string, value: string | number): ConfItem {
   return { kind: 'setting', name, value: String(value) };
 }
 
@@ -38,12 +38,12 @@ export function parseConf(text: string): readonly ConfItem[] {
     const [, name, value = ''] = /^([\w.]+)\s*:\s*(.*)$/.exec(line) ?? [];
     if (sectionName !== undefined) {
       const inner: ConfItem[] = [];
-      items.push(section(sectionName, inner));
+      items.push(createConfSection(sectionName, inner));
       open.push(inner);
     } else if (line === '}') {
       open.pop();
     } else {
-      items.push(name === undefined ? { kind: 'text', text: line } : setting(name, value));
+      items.push(name === undefined ? { kind: 'text', text: line } : createConfSetting(name, value));
     }
   }
 
@@ -101,7 +101,7 @@ export function changeSection(
   change: (inner: readonly ConfItem[]) => readonly ConfItem[],
 ): readonly ConfItem[] {
   const old = listSectionsNamed(items, name).at(-1);
-  const changed = section(name, change(old?.items ?? []));
+  const changed = createConfSection(name, change(old?.items ?? []));
   return old === undefined ? [...items, changed] : items.map((item) => (item === old ? changed : item));
 }
 
@@ -109,7 +109,7 @@ export function changeSection(
  * Returns the items with a setting replaced in place, or appended if it is new. An undefined value removes
  * it.
  */
-export function withSetting(
+export function setOrRemoveConfSetting(
   items: readonly ConfItem[],
   name: string,
   value: string | number | undefined,
@@ -117,7 +117,7 @@ export function withSetting(
   const isOld = (item: ConfItem): boolean => item.kind === 'setting' && item.name === name;
   if (value === undefined) return items.filter((item) => !isOld(item));
 
-  const wanted = setting(name, value);
+  const wanted = createConfSetting(name, value);
   if (!items.some(isOld)) return [...items, wanted];
   return items.map((item) => (isOld(item) ? wanted : item));
 }

@@ -35,7 +35,7 @@ export type DetectionTimeAndLinksResult = Result<DetectionWithPeers, UnknownResu
 const TIMEOUT_MS = 5_000;
 
 /** Asks Corosync how long it takes to detect a dead node. */
-export async function queryDetectionTime(env: Env): Promise<Result<DetectionTime, UnknownResult>> {
+export async function queryFailureDetectionTime(env: Env): Promise<Result<DetectionTime, UnknownResult>> {
   // `runtime.config.totem` has the values in use, which include `token_coefficient`: see cmap_keys(7).
   const output = await runTool(env, ['corosync-cmapctl', 'runtime.config.totem.'], TIMEOUT_MS);
   if (output.kind === 'failed') return { kind: 'unknown', message: output.message };
@@ -51,7 +51,7 @@ export async function queryDetectionTime(env: Env): Promise<Result<DetectionTime
 /** Asks Corosync for its detection time, and for the state of its links to the other members. */
 export async function queryDetectionTimeAndLinks(env: Env): Promise<DetectionTimeAndLinksResult> {
   const [time, links] = await Promise.all([
-    queryDetectionTime(env),
+    queryFailureDetectionTime(env),
     runTool(env, ['corosync-cfgtool', '-n'], TIMEOUT_MS),
   ]);
   if (time.kind === 'unknown') return time;

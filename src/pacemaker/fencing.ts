@@ -44,7 +44,7 @@ export async function queryFenceDeviceStates(env: Env, timeoutMs: number): Promi
 /**
  * Returns the devices that this host's fencer would use against a node, or undefined if it does not answer.
  */
-export async function listUsableDevices(
+export async function listUsableFenceDevices(
   env: Env,
   node: string,
   timeoutMs: number,

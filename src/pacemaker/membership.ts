@@ -15,7 +15,7 @@ const COROSYNC_STATE_DIR = '/var/lib/corosync';
  * Compare the text only for equality. The call is cheap: it only reads the file `ringid_<nodeid>`, which
  * Corosync writes for each new ring (exec/main.c, corosync_ring_id_store).
  */
-export function readRingFingerprint(env: Env): string | undefined {
+export function readCorosyncRingFingerprint(env: Env): string | undefined {
   const parts = ringFiles(env).map(({ name, base64, mtimeMs }) => `${name}:${base64}:${mtimeMs}`);
   return parts.length === 0 ? undefined : parts.join(' ');
 }

@@ -5,7 +5,7 @@ import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { closeSocket } from '../ganeti/changes/connections.ts';
 import { runDrbdsetup, writeModuleParameter } from '../ganeti/changes/drbd.ts';
-import { alwaysAllowed, ifAllowed } from './guard.ts';
+import { declareAlwaysAllowed, runIfAllowed } from './guard.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 /** Forcibly disconnects a device from its fenced peer. */
@@ -14,7 +14,7 @@ export function disconnectPeer(
   situation: PermissionContextFor<'control-drbd'>,
   { local, remote }: { readonly local: string; readonly remote: string },
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'control-drbd', () =>
+  return runIfAllowed(env, situation, 'control-drbd', () =>
     runDrbdsetup(env, ['disconnect', local, remote, '--force']),
   );
 }
@@ -29,24 +29,24 @@ export function takeDeviceDown(
   minor: number,
   timeoutMs: number,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'go-down', () =>
+  return runIfAllowed(env, situation, 'go-down', () =>
     runDrbdsetup(env, ['down', `resource${minor}`], timeoutMs),
   );
 }
 
 /** The arguments of `drbdsetup` that resume a device or set its fencing policy. */
-export type DeviceAdjustment =
+export type ResumeIoOrFencingPolicyArgs =
   | readonly ['resume-io', string]
   | readonly ['disk-options', string, `--fencing=${string}`];
 
 /** Resumes a device, or sets its fencing policy. */
-export const adjustDevice = alwaysAllowed(
+export const resumeIoOrSetFencingPolicy = declareAlwaysAllowed(
   'answer-drbd',
-  (env: Env, ...args: DeviceAdjustment): Promise<Attempt> => runDrbdsetup(env, args),
+  (env: Env, ...args: ResumeIoOrFencingPolicyArgs): Promise<Attempt> => runDrbdsetup(env, args),
 );
 
 /** Sets the DRBD module parameter that tells the kernel which usermode helper to call. */
-export const setUsermodeHelperParameter = alwaysAllowed('answer-drbd', writeModuleParameter);
+export const setUsermodeHelperParameter = declareAlwaysAllowed('answer-drbd', writeModuleParameter);
 
 /** Closes a socket of a migration whose mirror is broken, so that the disk does not get two writers. */
-export const closeMigrationSocket = alwaysAllowed('answer-drbd', closeSocket);
+export const closeMigrationSocket = declareAlwaysAllowed('answer-drbd', closeSocket);

@@ -2,20 +2,20 @@
 
 import type { Failure } from '../env/attempt.ts';
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { type CloseConnectionsResult, closeConnections } from '../ganeti/changes/connections.ts';
-import { ifAllowed } from './guard.ts';
+import { type CloseConnectionsResult, closeNodedConnections } from '../ganeti/changes/connections.ts';
+import { runIfAllowed } from './guard.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 const NFT_TIMEOUT_MS = 5_000;
 
 /** Loads a ruleset with `nft -f`, as one transaction. */
-export function loadRuleset<Action extends 'block-dead-node' | 'block-hung-noded' | 'shun'>(
+export function loadNftRuleset<Action extends 'block-dead-node' | 'block-hung-noded' | 'shun'>(
   env: Env,
   situation: NoInfer<PermissionContextFor<Action>>,
   action: Action,
   input: string,
 ): Promise<CommandOutcome | Failure> {
-  return ifAllowed(env, situation, action, () =>
+  return runIfAllowed(env, situation, action, () =>
     env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS }),
   );
 }
@@ -26,5 +26,5 @@ export function dropNodedConnections(
   situation: PermissionContextFor<'block-dead-node'>,
   addresses: readonly string[],
 ): Promise<CloseConnectionsResult> {
-  return ifAllowed(env, situation, 'block-dead-node', () => closeConnections(env, addresses));
+  return runIfAllowed(env, situation, 'block-dead-node', () => closeNodedConnections(env, addresses));
 }

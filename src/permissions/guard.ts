@@ -14,7 +14,7 @@ import {
 } from './rules/table.ts';
 
 /** Calls `perform` if the permissions table allows the action now, and otherwise fails with the reason. */
-export async function ifAllowed<Action extends PermissionTableAction, Result>(
+export async function runIfAllowed<Action extends PermissionTableAction, Result>(
   { clock }: Pick<Env, 'clock'>,
   situation: NoInfer<PermissionContextFor<Action>>,
   action: Action,
@@ -29,7 +29,7 @@ export async function ifAllowed<Action extends PermissionTableAction, Result>(
  *
  * If the permissions table later restricts that action, the caller no longer compiles.
  */
-export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call {
+export function declareAlwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call {
   return call;
 }
 

@@ -15,7 +15,7 @@ import {
 import type { JobOutcome, JobSubmissionResult } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import { type Opcode, withoutDependencies } from '../ganeti/opcodes.ts';
-import { ifAllowed } from './guard.ts';
+import { runIfAllowed } from './guard.ts';
 import {
   findPermissionRefusalAtTime,
   type PermissionContext,
@@ -133,7 +133,7 @@ export function runHbal(
   args: readonly string[],
   timeoutMs: number,
 ): Promise<CommandOutcome | Failure> {
-  return ifAllowed(env, situation, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
+  return runIfAllowed(env, situation, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
 }
 
 type JobHost = Pick<Env, 'files' | 'host' | 'clock'>;
@@ -146,7 +146,7 @@ type JobHost = Pick<Env, 'files' | 'host' | 'clock'>;
  * @returns Whether the job was ended, and if not, a message that says why.
  * @throws LuxiError
  */
-export async function endJob(
+export async function cancelOrKillBlockingJob(
   call: LuxiCall,
   env: JobHost,
   situation: PermissionContext,
@@ -173,13 +173,13 @@ export async function endJob(
  * @returns The id of the new job, or undefined if the old one was not ended.
  * @throws LuxiError
  */
-export async function postponeJob(
+export async function requeueJobForLater(
   call: LuxiCall,
   env: JobHost,
   situation: PermissionContext,
   { id, ops }: { readonly id: number; readonly ops: readonly Opcode[] },
 ): Promise<number | undefined> {
-  const ended = await endJob(call, env, situation, id, 'unblock');
+  const ended = await cancelOrKillBlockingJob(call, env, situation, id, 'unblock');
   if (!ended.done) return undefined;
 
   return await sendJob(call, withoutDependencies(ops));
@@ -192,7 +192,7 @@ export function pauseMatchingJobs(
   situation: PermissionContextFor<'end-job'>,
   filter: PausingJobFilter,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'end-job', async () => {
+  return runIfAllowed(env, situation, 'end-job', async () => {
     await addPausingJobFilter(call, filter);
     return DONE;
   });
@@ -204,7 +204,7 @@ export function pauseMatchingJobs(
  * @returns Whether the permissions table allowed the action.
  * @throws LuxiError
  */
-export async function failDeadJob(
+export async function markDeadJobAsFailed(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   situation: PermissionContext,
@@ -218,7 +218,7 @@ export async function failDeadJob(
 }
 
 /** Runs the trial job of `gnt-ha check`. Returns undefined if that is not allowed. Throws LuxiError. */
-export async function submitTrialJob(
+export async function submitNoOpTestJob(
   call: LuxiCall,
   env: Env,
   situation: PermissionContextFor<'try-queue'>,

@@ -10,7 +10,7 @@ import {
   stopMasterDaemons,
 } from '../ganeti/changes/master-daemons.ts';
 import type { DaemonStartStopResult } from '../ganeti/daemons.ts';
-import { ifAllowed } from './guard.ts';
+import { runIfAllowed } from './guard.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 /**
@@ -27,7 +27,7 @@ export type MasterServicesToStop = 'all' | 'daemons' | 'starting' | 'rapi' | 'ip
 const STOP_STARTING_TIMEOUT_MS = 15_000;
 
 /** Stops master daemons on this node, removes its master IP, or both, as `parts` selects. */
-export function stopMasterHere(
+export function stopLocalMasterDaemons(
   env: Env,
   situation: PermissionContextFor<'control-master-daemons'>,
   parts: MasterServicesToStop,
@@ -41,7 +41,7 @@ export function stopMasterHere(
     ip: () => deactivateMasterIp(env),
   };
 
-  return ifAllowed(env, situation, 'control-master-daemons', stopByParts[parts]);
+  return runIfAllowed(env, situation, 'control-master-daemons', stopByParts[parts]);
 }
 
 /**
@@ -54,5 +54,5 @@ export async function killJobsOfStoppedMaster(
   situation: PermissionContextFor<'end-own-jobs'>,
 ): Promise<void> {
   const { killLocalJobs } = await import('../ganeti/changes/jobs.ts');
-  await ifAllowed(env, situation, 'end-own-jobs', async () => killLocalJobs(env));
+  await runIfAllowed(env, situation, 'end-own-jobs', async () => killLocalJobs(env));
 }

@@ -19,7 +19,7 @@ import { removeMasterIpOn, stopMasterDaemonsOn, writeMasterNameOn } from '../gan
 import type { DaemonStartStopResult } from '../ganeti/daemons.ts';
 import type { MasterNetwork, NodedEndpoint } from '../ganeti/noded.ts';
 import { setAttributeOnNode } from '../pacemaker/changes/attributes.ts';
-import { ifAllowed } from './guard.ts';
+import { runIfAllowed } from './guard.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 /** Runs Ganeti's master failover on this node. */
@@ -28,7 +28,7 @@ export function runMasterFailover(
   situation: PermissionContextFor<'take-master-role'>,
   options: FailoverOptions,
 ): Promise<MasterFailoverOutcome | Failure> {
-  return ifAllowed(env, situation, 'take-master-role', () => masterFailover(env, options));
+  return runIfAllowed(env, situation, 'take-master-role', () => masterFailover(env, options));
 }
 
 /**
@@ -36,14 +36,14 @@ export function runMasterFailover(
  *
  * @param which `all` first stops any leftover daemons, and `missing` leaves working daemons alone.
  */
-export function startMasterHere(
+export function startLocalMasterDaemons(
   env: Env,
   situation: PermissionContextFor<'control-master-daemons'>,
   which: 'all' | 'missing',
   options: { readonly noVoting: boolean; readonly budgetMs: number },
 ): Promise<DaemonStartStopResult> {
   const start = which === 'all' ? startMasterDaemons : startMissingMasterDaemons;
-  return ifAllowed(env, situation, 'control-master-daemons', () => start(env, options));
+  return runIfAllowed(env, situation, 'control-master-daemons', () => start(env, options));
 }
 
 /** The master IP address, with the network parameters that noded needs to remove it. */
@@ -53,12 +53,12 @@ export interface MasterIp {
 }
 
 /** Stops the master daemons on another node. With `ip`, the node also gives up the master IP. */
-export function stopMasterOn(
+export function stopMasterDaemonsOnNode(
   noded: NodedEndpoint,
   situation: PermissionContextFor<'assert-master'>,
   ip?: MasterIp,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, situation, 'assert-master', async () => {
+  return runIfAllowed(noded.env, situation, 'assert-master', async () => {
     const stopped = await stopMasterDaemonsOn(noded);
     const removed = ip === undefined ? DONE : await removeMasterIpOn(noded, ip.address, ip.network);
     return stopped.kind === 'failed' ? stopped : removed;
@@ -76,7 +76,7 @@ export function stopPreviousMaster(
   situation: PermissionContextFor<'take-master-role'>,
   ip?: MasterIp,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, situation, 'take-master-role', async () => {
+  return runIfAllowed(noded.env, situation, 'take-master-role', async () => {
     const stopped = await stopMasterDaemonsOn(noded);
     if (stopped.kind === 'done' && ip !== undefined) {
       await removeMasterIpOn(noded, ip.address, ip.network);
@@ -86,12 +86,12 @@ export function stopPreviousMaster(
 }
 
 /** Tells another node that this node is the master, so that it stops voting for an earlier master. */
-export function claimMasterVoteOf(
+export function makePeerVoteForThisNode(
   noded: NodedEndpoint,
   situation: PermissionContextFor<'take-master-role'>,
   me: string,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, situation, 'take-master-role', () => writeMasterNameOn(noded, me));
+  return runIfAllowed(noded.env, situation, 'take-master-role', () => writeMasterNameOn(noded, me));
 }
 
 /**
@@ -109,7 +109,7 @@ export function acceptOtherNodeAsMaster(
   situation: PermissionContextFor<'follow-master'>,
   { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'follow-master', async () => {
+  return runIfAllowed(env, situation, 'follow-master', async () => {
     // Write the new master's name to ssconf first, so that no master daemon can start here again.
     const written = writeMasterName(env, master);
     if (!wasMaster) {
@@ -130,7 +130,7 @@ export function setOwnGanetiConfigAside(
   situation: PermissionContextFor<'give-up-configuration'>,
   credentials: MasterNameAndCertificates,
 ): Promise<Result<string | undefined>> {
-  return ifAllowed(env, situation, 'give-up-configuration', async () =>
+  return runIfAllowed(env, situation, 'give-up-configuration', async () =>
     demoteSelfToRegularNode(env, credentials),
   );
 }
@@ -141,5 +141,5 @@ export function setPreferredNextMaster(
   situation: PermissionContextFor<'move-master-role'>,
   { node, name, value }: Readonly<Record<'node' | 'name' | 'value', string>>,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'move-master-role', () => setAttributeOnNode(env, node, name, value));
+  return runIfAllowed(env, situation, 'move-master-role', () => setAttributeOnNode(env, node, name, value));
 }

@@ -25,7 +25,7 @@ import {
   setStandby,
   setTransientStandby,
 } from '../pacemaker/changes/attributes.ts';
-import { ifAllowed } from './guard.ts';
+import { runIfAllowed } from './guard.ts';
 import type { PermissionContext, PermissionContextFor, PermissionTableAction } from './rules/table.ts';
 
 /**
@@ -38,7 +38,7 @@ export function changeStandby(
   name: string,
   change: 'standby' | 'unstandby' | 'connect' | 'disconnect',
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'standby', () => {
+  return runIfAllowed(env, situation, 'standby', () => {
     return change === 'connect' || change === 'disconnect'
       ? setRemoteConnectionEnabled(env, name, change === 'connect')
       : setStandby(env, name, change === 'standby');
@@ -51,7 +51,7 @@ export function standByForShutdown(
   situation: PermissionContextFor<'go-down'>,
   name: string,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'go-down', () => setTransientStandby(env, name));
+  return runIfAllowed(env, situation, 'go-down', () => setTransientStandby(env, name));
 }
 
 /** Runs the administrator's command on a node that a rolling maintenance has emptied. */
@@ -61,17 +61,17 @@ export function runRollingMaintenanceCommand(
   ssconf: Ssconf,
   command: Parameters<typeof runOnNode>[2],
 ): Promise<CommandOutcome | Failure> {
-  return ifAllowed(env, situation, 'run-on-node', () => runOnNode(env, ssconf, command));
+  return runIfAllowed(env, situation, 'run-on-node', () => runOnNode(env, ssconf, command));
 }
 
 /** Restarts one of Ganeti's daemons on this node. */
-export function restartOwnDaemon(
+export function restartLocalGanetiDaemon(
   env: Env,
   situation: PermissionContextFor<'restart-daemon'>,
   daemon: Daemon,
   budgetMs: number,
 ): Promise<DaemonStartStopResult> {
-  return ifAllowed(env, situation, 'restart-daemon', () => restartDaemon(env, daemon, budgetMs));
+  return runIfAllowed(env, situation, 'restart-daemon', () => restartDaemon(env, daemon, budgetMs));
 }
 
 /** Kills the QEMU of an instance on a node. */
@@ -81,7 +81,7 @@ export function killGuestProcess(
   action: 'end-guest' | 'end-second-copy',
   instance: InstanceForNodedRpc,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, situation, action, () => killGuestOn(noded, instance));
+  return runIfAllowed(noded.env, situation, action, () => killGuestOn(noded, instance));
 }
 
 /** Copies Ganeti's KVM runtime file from the source node to the target node of a finished migration. */
@@ -91,7 +91,7 @@ export function completeMigration(
   situation: PermissionContextFor<'end-guest'>,
   instance: InstanceForNodedRpc,
 ): Promise<Attempt> {
-  return ifAllowed(target.env, situation, 'end-guest', () =>
+  return runIfAllowed(target.env, situation, 'end-guest', () =>
     finalizeMigrationTarget(source, target, instance),
   );
 }
@@ -102,7 +102,7 @@ export function removeIncompleteBackup(
   situation: PermissionContextFor<'end-job'>,
   instance: string,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, situation, 'end-job', () => removeExportOn(noded, `${instance}.new`));
+  return runIfAllowed(noded.env, situation, 'end-job', () => removeExportOn(noded, `${instance}.new`));
 }
 
 /** Removes a logical volume, given as `GROUP/NAME`, from a node. */
@@ -111,7 +111,7 @@ export function removeVolume(
   situation: PermissionContextFor<'remove-volume'>,
   volume: string,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, situation, 'remove-volume', () => removeVolumeOn(noded, volume));
+  return runIfAllowed(noded.env, situation, 'remove-volume', () => removeVolumeOn(noded, volume));
 }
 
 const ACTIONS_BY_ORDER = {
@@ -123,13 +123,13 @@ const ACTIONS_BY_ORDER = {
 } as const satisfies Record<MutatingGuestsHookRequest['kind'], PermissionTableAction>;
 
 /** Asks our hook on a node to change a guest or a DRBD copy there, if the permissions table allows that. */
-export function sendGuestsHookChangeRequest<Order extends MutatingGuestsHookRequest>(
+export function requestGuestOrDrbdChangeOnNode<Order extends MutatingGuestsHookRequest>(
   noded: NodedEndpoint,
   situation: PermissionContext,
   order: Order,
 ): Promise<GuestsHookResult<Order['kind']>> {
   const kind: MutatingGuestsHookRequest['kind'] = order.kind;
-  return ifAllowed(noded.env, situation, ACTIONS_BY_ORDER[kind], () => runGuestsHook(noded, order));
+  return runIfAllowed(noded.env, situation, ACTIONS_BY_ORDER[kind], () => runGuestsHook(noded, order));
 }
 
 /** Sends a request to the hook that runs the administrator's repair commands. A query needs no permission. */
@@ -140,5 +140,7 @@ export function callRepairHook(
 ): ReturnType<typeof runHookOn> {
   const send = (): ReturnType<typeof runHookOn> =>
     runHookOn(noded, 'maintd-repair', encodeHookRequestAsEnv(request));
-  return request.kind === 'query-command' ? send() : ifAllowed(noded.env, situation, 'react-to-fault', send);
+  return request.kind === 'query-command'
+    ? send()
+    : runIfAllowed(noded.env, situation, 'react-to-fault', send);
 }

@@ -4,15 +4,15 @@ import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { CommandLine } from '../env/tools.ts';
 import {
+  cleanUpFailedStarts,
   cleanUpResources,
   enableResource,
-  forgetFailCounts,
-  forgetFailedStarts,
+  resetFailCounts,
   resumeCibWrites,
   runCibChangeCommand,
 } from '../pacemaker/changes/cleanup.ts';
 import { buildCibDeleteCommand } from '../pacemaker/xml.ts';
-import { alwaysAllowed, ifAllowed } from './guard.ts';
+import { declareAlwaysAllowed, runIfAllowed } from './guard.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 /** Runs a Pacemaker command that an administrator has requested with `gnt-ha pause` or `gnt-ha resume`. */
@@ -21,28 +21,28 @@ export function configurePacemaker(
   situation: PermissionContextFor<'configure-pacemaker'>,
   change: CommandLine,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'configure-pacemaker', () => runCibChangeCommand(env, change));
+  return runIfAllowed(env, situation, 'configure-pacemaker', () => runCibChangeCommand(env, change));
 }
 
 /** Makes Pacemaker probe failed resources again, unless it is busy. Returns whether the cleanup was done. */
-export const clearFailedResources = alwaysAllowed('clear-failures', cleanUpResources);
+export const clearFailedResources = declareAlwaysAllowed('clear-failures', cleanUpResources);
 
 /** Lets a resource start again on the nodes where its start has failed. */
-export const clearFailedStarts = alwaysAllowed('clear-failures', forgetFailedStarts);
+export const clearFailedStarts = declareAlwaysAllowed('clear-failures', cleanUpFailedStarts);
 
 /** Deletes all fail counts of a resource on one node. */
-export const clearFailCounts = alwaysAllowed('clear-failures', forgetFailCounts);
+export const clearFailCounts = declareAlwaysAllowed('clear-failures', resetFailCounts);
 
 /** Makes Pacemaker store its configuration on this node again, after a write has failed. */
-export const clearFailedCibWrite = alwaysAllowed('clear-failures', resumeCibWrites);
+export const clearFailedCibWrite = declareAlwaysAllowed('clear-failures', resumeCibWrites);
 
 /**
  * Enables the fencing-delay device, the pseudo fence device `fence_ganeti_wait`. Returns whether that worked.
  */
-export const enableFenceDelayDevice = alwaysAllowed('free-wait-device', enableResource);
+export const enableFenceDelayDevice = declareAlwaysAllowed('free-wait-device', enableResource);
 
 /** Deletes a location constraint that bans the fencing-delay device (`fence_ganeti_wait`) from a node. */
-export const unbanFenceDelayDevice = alwaysAllowed(
+export const unbanFenceDelayDevice = declareAlwaysAllowed(
   'free-wait-device',
   (env: Env, constraint: string): Promise<Attempt> =>
     runCibChangeCommand(env, buildCibDeleteCommand('rsc_location', constraint)),

@@ -6,8 +6,12 @@ import { powerCycleHost } from '../ganeti/changes/noded.ts';
 import type { HypervisorSettings } from '../ganeti/guest-config.ts';
 import type { NodedEndpoint } from '../ganeti/noded.ts';
 import { cancelCorosyncWaitForAll, confirmPowerOff, switchPower } from '../pacemaker/changes/power.ts';
-import { ifAllowed } from './guard.ts';
-import { type FencingTarget, type PermissionContextFrom, withFencingTarget } from './rules/context.ts';
+import { runIfAllowed } from './guard.ts';
+import {
+  addFencingTargetConditions,
+  type FencingTarget,
+  type PermissionContextFromFacts,
+} from './rules/context.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 /**
@@ -18,7 +22,7 @@ import type { PermissionContextFor } from './rules/table.ts';
  */
 export function cutPower(
   env: Env,
-  situation: PermissionContextFrom<'cluster' | 'overrides'>,
+  situation: PermissionContextFromFacts<'cluster' | 'overrides'>,
   action: 'fence' | 'fence-missing',
   target: FencingTarget,
   timeoutMs?: number,
@@ -26,7 +30,7 @@ export function cutPower(
   const automaticRequester = action === 'fence' ? 'fault' : 'missing';
   const requester = situation.purpose === 'automatic' ? automaticRequester : situation.purpose;
 
-  return ifAllowed(env, withFencingTarget(situation, target), action, () =>
+  return runIfAllowed(env, addFencingTargetConditions(situation, target), action, () =>
     switchPower(env, target.name, 'off', requester, timeoutMs),
   );
 }
@@ -37,7 +41,7 @@ export function restorePower(
   situation: PermissionContextFor<'power-on'>,
   name: string,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
+  return runIfAllowed(env, situation, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
 }
 
 /**
@@ -49,17 +53,17 @@ export function confirmNodeIsOff(
   situation: PermissionContextFor<'confirm-off'>,
   name: string,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'confirm-off', () => confirmPowerOff(env, name, 'recover'));
+  return runIfAllowed(env, situation, 'confirm-off', () => confirmPowerOff(env, name, 'recover'));
 }
 
 /** Asks noded on a lost node to reboot its host. The host may reboot even if the call fails. */
 export function powerCycle(
   noded: NodedEndpoint,
-  situation: PermissionContextFrom<'cluster' | 'overrides'>,
+  situation: PermissionContextFromFacts<'cluster' | 'overrides'>,
   target: FencingTarget,
   hypervisors: HypervisorSettings,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, withFencingTarget(situation, target), 'power-cycle', () =>
+  return runIfAllowed(noded.env, addFencingTargetConditions(situation, target), 'power-cycle', () =>
     powerCycleHost(noded, hypervisors),
   );
 }
@@ -67,10 +71,10 @@ export function powerCycle(
 /** Tells Pacemaker to count a node as fenced, because it has a new boot ID after `powerCycle`. */
 export function confirmPowerCycle(
   env: Env,
-  situation: PermissionContextFrom<'cluster' | 'overrides'>,
+  situation: PermissionContextFromFacts<'cluster' | 'overrides'>,
   target: FencingTarget,
 ): Promise<Attempt> {
-  return ifAllowed(env, withFencingTarget(situation, target), 'power-cycle', () =>
+  return runIfAllowed(env, addFencingTargetConditions(situation, target), 'power-cycle', () =>
     confirmPowerOff(env, target.name, 'powercycle'),
   );
 }
@@ -83,5 +87,5 @@ export function grantQuorumToLoneNode(
   env: Env,
   situation: PermissionContextFor<'continue-alone'>,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'continue-alone', () => cancelCorosyncWaitForAll(env));
+  return runIfAllowed(env, situation, 'continue-alone', () => cancelCorosyncWaitForAll(env));
 }

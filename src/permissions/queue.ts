@@ -5,7 +5,7 @@ import type { Env } from '../env/env.ts';
 import { cancelJob, deleteFilter, setQueueDrained } from '../ganeti/changes/jobs.ts';
 import { undrainQueueOn } from '../ganeti/changes/noded.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { alwaysAllowed, ifAllowed } from './guard.ts';
+import { declareAlwaysAllowed, runIfAllowed } from './guard.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 /** Drains the queue before the master role moves. Throws LuxiError. */
@@ -14,20 +14,20 @@ export function drainForSwitchover(
   env: Env,
   situation: PermissionContextFor<'drain-queue'>,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'drain-queue', async () => {
+  return runIfAllowed(env, situation, 'drain-queue', async () => {
     await setQueueDrained(call, true);
     return DONE;
   });
 }
 
 /** Gives the drain flag the value that it had before a switchover. Throws LuxiError. */
-export const restoreDrainFlag = alwaysAllowed('restore-queue', setQueueDrained);
+export const restoreQueueDrainFlag = declareAlwaysAllowed('restore-queue', setQueueDrained);
 
 /** Undrains the job queue on another node, where a failed switchover has left it drained. */
-export const undoSwitchoverDrainOn = alwaysAllowed('restore-queue', undrainQueueOn);
+export const undoSwitchoverDrainOnNode = declareAlwaysAllowed('restore-queue', undrainQueueOn);
 
 /** Deletes the job filter that `pauseMatchingJobs` has added. Throws LuxiError. */
-export const deleteJobPauseFilter = alwaysAllowed('restore-queue', deleteFilter);
+export const deleteJobPauseFilter = declareAlwaysAllowed('restore-queue', deleteFilter);
 
 /** Cancels a ganeti-ha job that has not begun. Throws LuxiError. */
-export const cancelOwnJob = alwaysAllowed('restore-queue', cancelJob);
+export const cancelOwnJob = declareAlwaysAllowed('restore-queue', cancelJob);

@@ -5,8 +5,8 @@
 export {
   deleteAttributeOnNode,
   setAttributeOnNode,
+  setLocalNodeAttribute,
   setMemberOrRemoteAttribute,
-  setNodeAttribute,
   setPromotionScore,
   setTimestampedAttribute,
 } from '../pacemaker/changes/attributes.ts';

@@ -21,11 +21,11 @@ export const SOFT_RULES = [
   'instance-policy',
 ] as const;
 
-export type SoftRule = (typeof SOFT_RULES)[number];
+export type SoftPlacementRule = (typeof SOFT_RULES)[number];
 
 /** A soft rule that an instance breaks on a node. */
-export interface BrokenRule {
-  readonly rule: SoftRule;
+export interface ViolatedPlacementRule {
+  readonly rule: SoftPlacementRule;
   /** A clause that explains the violation to the administrator. */
   readonly text: string;
   /** The severity of the violation, such as the number of other instances with the same exclusion tag. */
@@ -85,7 +85,7 @@ export interface ClusterLayout {
 }
 
 /** The node that `hail` chooses for each instance. An instance that it cannot place is missing. */
-export type HailAdvice = ReadonlyMap<string, string>;
+export type HailTargetNodeByInstance = ReadonlyMap<string, string>;
 
 /** A node that can take instances. */
 export interface TargetNode {
@@ -111,7 +111,7 @@ export interface PlacementFacts {
    * nodes are chosen by free memory and disk space alone.
    */
   readonly layout?: ClusterLayout | undefined;
-  readonly advice?: HailAdvice | undefined;
+  readonly advice?: HailTargetNodeByInstance | undefined;
   /**
    * The bridges, files and storage that the instances need and the nodes have. If this field is missing,
    * every node is assumed to be able to run every instance.
@@ -120,7 +120,7 @@ export interface PlacementFacts {
 }
 
 /** The free resources that an instance needs on one node, in MiB. Ganeti refuses its job without them. */
-export interface ResourceNeed {
+export interface InstanceResourceNeed {
   readonly memory: number;
   readonly disk: number;
   /** The only possible node, or undefined for any node of the group. */
@@ -135,7 +135,7 @@ export interface PlacementRequest {
   /** The UUID of the instance's node group, which it never leaves. */
   readonly group: string;
   /** The resources that the instance needs, with one entry for each node that has to be chosen for it. */
-  readonly needs: readonly ResourceNeed[];
+  readonly needs: readonly InstanceResourceNeed[];
   /**
    * How the instance moves to its new primary node: by `live` migration, or `cold` with a restart. With
    * `none`, the instance is only started or gets new disks.
@@ -151,14 +151,14 @@ export interface PlacementRequest {
 }
 
 /** The place that was found for an instance. */
-export interface FoundPlacement {
+export interface SuccessfulPlacement {
   readonly kind: 'fits';
   /**
    * The chosen node. Undefined leaves the choice to Ganeti's allocator, because only nodes with unknown free
    * resources remain.
    */
   readonly node: string | undefined;
-  readonly broken: readonly BrokenRule[];
+  readonly broken: readonly ViolatedPlacementRule[];
   /**
    * The target nodes that the job must name, instead of leaving the choice to Ganeti's allocator. There is
    * one for each entry of the request's `needs`.
@@ -174,8 +174,8 @@ export interface FoundPlacement {
 }
 
 /** The place for an instance, or the reason why there is none. */
-export type Placement =
-  | FoundPlacement
+export type PlacementResult =
+  | SuccessfulPlacement
   | {
       readonly kind: 'no-place';
       readonly because: string;

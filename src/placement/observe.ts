@@ -11,8 +11,8 @@ import {
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import type { ClusterLayout, HailAdvice, PlacementFacts, PlacementRequest } from './facts.ts';
-import { formatHailInput, parseHailAdvice } from './rules/hail.ts';
+import type { ClusterLayout, HailTargetNodeByInstance, PlacementFacts, PlacementRequest } from './facts.ts';
+import { formatHailInput, parseHailTargetNodes } from './rules/hail.ts';
 import { buildClusterLayout, type ClusterLayoutInputs } from './rules/layout.ts';
 
 /**
@@ -45,9 +45,9 @@ const HAIL_DIRS = ['/usr/lib/ganeti/iallocators', '/usr/lib64/ganeti/iallocators
  */
 const HAIL_TIMEOUT_MS = 1_000;
 
-/** The result of `askHail`. Both fields are missing if `hail` was not asked. */
+/** The result of `askHailForTargetNodes`. Both fields are missing if `hail` was not asked. */
 export interface HailAnswer {
-  readonly advice?: HailAdvice | undefined;
+  readonly advice?: HailTargetNodeByInstance | undefined;
   /** The problem to report if `hail` was asked and gave no advice. */
   readonly problem?: Problem | undefined;
 }
@@ -59,7 +59,7 @@ export interface HailAnswer {
  * If `hail` fails, ganeti-ha still applies its own placement rules, but the cluster may end up less balanced.
  * Scenario: `instances-stay-apart-although-hail-hangs`.
  */
-export async function askHail(
+export async function askHailForTargetNodes(
   env: Env,
   facts: PlacementFacts,
   requests: readonly PlacementRequest[],
@@ -74,7 +74,7 @@ export async function askHail(
   }
 
   const advice =
-    outcome.kind === 'exited' && outcome.code === 0 ? parseHailAdvice(outcome.stdout) : undefined;
+    outcome.kind === 'exited' && outcome.code === 0 ? parseHailTargetNodes(outcome.stdout) : undefined;
   if (advice !== undefined) return { advice };
 
   const output = outcome.kind === 'exited' ? outcome.stdout.trim().replaceAll(/\s+/g, ' ').slice(-200) : '';

@@ -1,24 +1,24 @@
 // Looks up what a reason code means. The tables are in `meanings/`.
 
 import type { ReasonCode } from './codes.ts';
-import { AGENT_REASONS } from './meanings/agents.ts';
+import { AGENT_REASON_CODE_DEFINITIONS } from './meanings/agents.ts';
 import type {
   ProblemReportingSource,
   ReasonCodeCategory,
   ReasonCodeDefinition,
   Severity,
 } from './meanings/meaning.ts';
-import { NODE_REASONS } from './meanings/nodes.ts';
-import { REPAIR_REASONS } from './meanings/repairs.ts';
+import { NODE_REASON_CODE_DEFINITIONS } from './meanings/nodes.ts';
+import { REPAIR_REASON_CODE_DEFINITIONS } from './meanings/repairs.ts';
 
 /**
  * The meaning of every reason code. A meaning must never change, because administrators' alerts rely on it.
  * Each code also has a page, `docs/reference/reasons/CODE.md`, which a test compares with this table.
  */
 export const REASON_CODE_DEFINITIONS: Readonly<Record<ReasonCode, ReasonCodeDefinition>> = {
-  ...AGENT_REASONS,
-  ...NODE_REASONS,
-  ...REPAIR_REASONS,
+  ...AGENT_REASON_CODE_DEFINITIONS,
+  ...NODE_REASON_CODE_DEFINITIONS,
+  ...REPAIR_REASON_CODE_DEFINITIONS,
 };
 
 /** Whether the text is a reason code that this version knows. */

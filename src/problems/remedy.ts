@@ -39,7 +39,7 @@ export function transformRemedyTexts(remedy: Remedy, change: (text: string) => s
 }
 
 /** Returns the text with a full stop at its end. */
-export function toSentence(text: string): string {
+export function ensureFullStop(text: string): string {
   return text.endsWith('.') ? text : `${text}.`;
 }
 
@@ -58,7 +58,7 @@ export function formatRemedy(remedy: Remedy): string {
     const isLast = index === remedy.length - 1;
     const words = describeRemedyStep(step);
 
-    if (step.command === undefined) return isLast ? words : toSentence(words);
+    if (step.command === undefined) return isLast ? words : ensureFullStop(words);
     return isLast ? `${words} ${step.command}` : `${words} ${step.command} #`;
   });
 
@@ -74,10 +74,10 @@ export function formatRemedyLines(remedy: Remedy): readonly string[] {
 
 /** Formats a message for the terminal: a sentence on what is wrong, followed by the lines of the remedy. */
 export function formatWithRemedy(text: string, remedy: Remedy): string {
-  return `${toSentence(text)} ${formatAdvice(remedy)}`.trimEnd();
+  return `${ensureFullStop(text)} ${formatRemedyForTerminal(remedy)}`.trimEnd();
 }
 
 /** Formats a remedy alone as a message for the terminal, with each command on a line of its own. */
-export function formatAdvice(remedy: Remedy): string {
+export function formatRemedyForTerminal(remedy: Remedy): string {
   return formatRemedyLines(remedy).join('\n');
 }

@@ -1,22 +1,22 @@
 // The task of the maintenance daemon that ends or postpones the jobs which block a recovery of guests.
 
 import type { Env } from '../env/env.ts';
-import { findOpcodeSource, queryJobs, UNFINISHED_JOBS_SELECTOR } from '../ganeti/job.ts';
+import { findProgramThatSubmittedOpcode, queryJobs, UNFINISHED_JOBS_SELECTOR } from '../ganeti/job.ts';
 import { findJobProcess, isOcfAgentJobSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
-import type { OpenJob } from '../ganeti/open-jobs.ts';
+import type { UnfinishedJobWithOpcodes } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
 import { findHookOfOpcode, listRunningHooks } from '../ganeti/running-hooks.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { endJob, pauseMatchingJobs, postponeJob } from '../permissions/jobs.ts';
-import { removeIncompleteBackup, sendGuestsHookChangeRequest } from '../permissions/nodes.ts';
+import { cancelOrKillBlockingJob, pauseMatchingJobs, requeueJobForLater } from '../permissions/jobs.ts';
+import { removeIncompleteBackup, requestGuestOrDrbdChangeOnNode } from '../permissions/nodes.ts';
 import { deleteJobPauseFilter } from '../permissions/queue.ts';
-import { type PermissionContext, withFencedNodesAsCause } from '../permissions/rules/table.ts';
+import { attributeActionToFencedNodes, type PermissionContext } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
-import { publishOneTimeProblem } from '../state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import { logEvents } from './log.ts';
 import type { RepairPassReport } from './pass.ts';
@@ -32,10 +32,10 @@ import {
   type JobQueueFacts,
   listBlockingJobs,
   NO_RECOVERY_JOBS,
-  planUnblocking,
+  planEndingBlockingJobs,
 } from './rules/blocking-jobs.ts';
 import { isRecoveryProgressing } from './rules/failover-order.ts';
-import { killOfflineJobInPostHooks } from './slow-hooks.ts';
+import { killMarkOfflineJobInPostHooks } from './slow-hooks.ts';
 
 const INTERVAL_MS = 2_000;
 
@@ -78,13 +78,13 @@ interface RunContext extends RepairPassReport {
   readonly situation: PermissionContext;
   readonly queue: JobQueueFacts;
   /** The unfinished jobs of the recovery. */
-  readonly recovery: readonly OpenJob[];
+  readonly recovery: readonly UnfinishedJobWithOpcodes[];
 }
 
 /** A job of the recovery, and the running job that blocks it. */
 interface BlockedJob {
-  readonly job: OpenJob;
-  readonly obstacle: OpenJob;
+  readonly job: UnfinishedJobWithOpcodes;
+  readonly obstacle: UnfinishedJobWithOpcodes;
   readonly instances: readonly string[];
 }
 
@@ -102,7 +102,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   /** The time since which the job filter has held backups, or undefined if there is no filter. */
   #heldSinceMs: number | undefined;
   /** The backups that this task is ending, by job ID. */
-  readonly #endingBackups = new Map<number, OpenJob>();
+  readonly #endingBackups = new Map<number, UnfinishedJobWithOpcodes>();
   /**
    * The jobs that this task has killed. luxid lists them a moment longer, and they must not be logged twice.
    */
@@ -215,12 +215,12 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
       call,
       queue,
       recovery,
-      situation: withFencedNodesAsCause(pass.facts.situation),
+      situation: attributeActionToFencedNodes(pass.facts.situation),
     };
 
     // Add the job filter that pauses new backups before ending any backup, because a backup script submits
     // its next job as soon as one has ended.
-    const { end, cancel } = planUnblocking(recovery, queue);
+    const { end, cancel } = planEndingBlockingJobs(recovery, queue);
     const hasBackup = [...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT_OPCODE));
     if (hasBackup && this.#heldSinceMs === undefined) await this.#holdBackups(context);
     for (const job of cancel) await this.#removeWaitingJob(job, context);
@@ -293,7 +293,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     if (nowMs - this.#stalledSinceMs < LONG_WAIT_MS || ids === this.#refreshedJobs) return;
 
     // Do not make luxid reread its queue while a job may still run on the previous master, because luxid
-    // would mark that job as failed: see `failDeadJobs`.
+    // would mark that job as failed: see `markDeadJobsAsFailed`.
     const hasJobOfOtherMaster = jobs.some(({ id }) => findJobProcess(this.#env, id).kind === 'not-here');
     if (hasJobOfOtherMaster) return;
 
@@ -306,10 +306,10 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
    *
    * A job that has begun in the meantime is left alone. The next run of this task deals with running backups.
    */
-  async #removeWaitingJob(job: OpenJob, context: RunContext): Promise<void> {
+  async #removeWaitingJob(job: UnfinishedJobWithOpcodes, context: RunContext): Promise<void> {
     let text: string;
     if (job.ops[0]?.OP_ID === EXPORT_OPCODE) {
-      const newId = await postponeJob(context.call, this.#env, context.situation, job);
+      const newId = await requeueJobForLater(context.call, this.#env, context.situation, job);
       if (newId === undefined) return;
       text = `its backup had not begun. It follows the recovery, as job ${newId}`;
     } else {
@@ -326,18 +326,18 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
    * snapshots, restarts a guest that it had stopped, and keeps the older backup. If the instance's primary
    * node is dead, no such cleanup is possible, and the job is killed as well.
    */
-  async #endBackup(job: OpenJob, context: RunContext): Promise<void> {
+  async #endBackup(job: UnfinishedJobWithOpcodes, context: RunContext): Promise<void> {
     const { instance, target, isSourceDead } = locateJob(job, context);
     this.#endingBackups.set(job.id, job);
 
     if (target !== undefined) {
-      await sendGuestsHookChangeRequest(target, context.situation, { kind: 'end-backup', instance });
+      await requestGuestOrDrbdChangeOnNode(target, context.situation, { kind: 'end-backup', instance });
     }
     if (isSourceDead) await this.#endJob(job.id, 'kill', context);
   }
 
   async #endJob(id: number, how: 'unblock' | 'kill', { call, situation }: RunContext): Promise<boolean> {
-    const { done } = await endJob(call, this.#env, situation, id, how);
+    const { done } = await cancelOrKillBlockingJob(call, this.#env, situation, id, how);
     return done;
   }
 
@@ -365,7 +365,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
 
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
       this.#logGaveWay(instance, id, text);
-      publishOneTimeProblem(this.#env, {
+      logAndStoreOneTimeProblem(this.#env, {
         code: Reason.jobAborted,
         topic: instance,
         job: id,
@@ -385,12 +385,13 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     const blocked = recovery.flatMap((job) =>
       listBlockingJobs(job.id, queue)
         .filter(
-          ({ id, running }) => running !== undefined && this.#isUnrelated(id, findOpcodeSource(running)),
+          ({ id, running }) =>
+            running !== undefined && this.#isUnrelated(id, findProgramThatSubmittedOpcode(running)),
         )
         .map((obstacle) => ({ job, obstacle, instances: this.#recovery.jobs.get(job.id) ?? [] })),
     );
 
-    const getSinceMs = ({ id }: OpenJob): number => this.#blockingSinceMs.get(id) ?? nowMs;
+    const getSinceMs = ({ id }: UnfinishedJobWithOpcodes): number => this.#blockingSinceMs.get(id) ?? nowMs;
     const listBlockedFor = (durationMs: number): readonly BlockedJob[] =>
       blocked.filter(({ obstacle }) => nowMs - getSinceMs(obstacle) >= durationMs);
     this.#blockingSinceMs = new Map(blocked.map(({ obstacle }) => [obstacle.id, getSinceMs(obstacle)]));
@@ -450,7 +451,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
       const instances = waiting.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
       const node = findNodeSetOfflineByJob(cause, hook, facts);
       if (node) {
-        const isKilled = await killOfflineJobInPostHooks(
+        const isKilled = await killMarkOfflineJobInPostHooks(
           call,
           this.#env,
           facts.situation,
@@ -471,7 +472,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   /**
    * Kills a failover of which only the post hooks are left, which frees its locks. The hooks keep running.
    */
-  async #killFinishedFailover(job: OpenJob, context: RunContext): Promise<void> {
+  async #killFinishedFailover(job: UnfinishedJobWithOpcodes, context: RunContext): Promise<void> {
     if (this.#killedJobs.has(job.id)) return;
 
     const isKilled = await this.#endJob(job.id, 'kill', context);
@@ -497,7 +498,7 @@ interface JobLocation {
 }
 
 /** Returns the full name of a job's instance, and what is known about its source and target nodes. */
-function locateJob(job: OpenJob, context: RunContext): JobLocation {
+function locateJob(job: UnfinishedJobWithOpcodes, context: RunContext): JobLocation {
   const { cluster, instances, access, answers } = context.instancesSnapshot;
   const op = job.running ?? job.ops[0];
 

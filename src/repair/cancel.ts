@@ -17,7 +17,7 @@ type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
  *
  * @throws LuxiError if luxid does not answer.
  */
-export async function cancelObsoleteJobs(
+export async function cancelObsoleteRepairJobs(
   call: LuxiCall,
   env: Pick<Env, 'log' | 'files' | 'host'>,
   facts: RepairFacts,

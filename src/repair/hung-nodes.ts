@@ -3,7 +3,7 @@
 import { isLostOrFenced } from '../cluster/rules/node-state.ts';
 import type { Env } from '../env/env.ts';
 import { callNoded, isAuthenticNodedResponse, recordFirewalledAddresses } from '../ganeti/noded.ts';
-import { HUNG_NODED_BLOCK_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
+import { firewallCallsToHungNoded, HUNG_NODED_BLOCK_SECONDS } from '../nodes/firewall.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { isAllowed, type PermissionContext } from '../permissions/rules/table.ts';
 import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
@@ -132,7 +132,7 @@ async function refuseCalls(
   situation: PermissionContext,
   addresses: readonly string[],
 ): Promise<boolean> {
-  const result = await refuseNodedCalls(env, situation, addresses);
+  const result = await firewallCallsToHungNoded(env, situation, addresses);
   const isBlocked = result.kind === 'blocked';
   if (isBlocked) recordFirewalledAddresses(env, addresses, HUNG_NODED_BLOCK_SECONDS * 1_000);
 

@@ -10,7 +10,7 @@ import {
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { isJobPartStalled } from '../ganeti/multi-instance-jobs.ts';
 import { createJobShortNameExpander, type InstancesSnapshot } from '../instances/observe.ts';
-import { groupByInstance, isUnrelatedWaitingJob } from '../instances/rules/jobs.ts';
+import { groupJobsByInstance, isUnrelatedWaitingJob } from '../instances/rules/jobs.ts';
 import { isReconcileReasonSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, RepairStepKind } from './facts.ts';
 import {
@@ -18,7 +18,7 @@ import {
   findUnwrittenTagChange,
   wereDeferredTagsWritten,
 } from './rules/deferred-tag-writes.ts';
-import { readRepairId, readTargetNodeFromReasons } from './rules/jobs.ts';
+import { readRepairId, readTargetNodeFromReasonTrail } from './rules/jobs.ts';
 import { findRepairIdOfRecentRestart } from './rules/restart.ts';
 import { applyTagChange, readRepairTagState } from './tags.ts';
 
@@ -28,7 +28,7 @@ export function toRepairJob(job: InstanceJob): RepairJob {
   return {
     ...job,
     repair: readRepairId(source),
-    node: readTargetNodeFromReasons(job.reasons),
+    node: readTargetNodeFromReasonTrail(job.reasons),
     isReconciling: isReconcileReasonSource(source),
     step: opcodes.map((id) => STEP_BY_OPCODE[id]).find((step) => step !== undefined),
     isStandingBy: isUnrelatedWaitingJob(job),
@@ -83,7 +83,7 @@ export async function loadJobs(
     summaries.filter(({ opcodes }) => opcodes.some((opcode) => wanted.includes(opcode))).map(({ id }) => id);
 
   const stepJobs = await load(listIdsWith(REPAIR_STEP_OPCODES));
-  const stepsByInstance = groupByInstance(stepJobs.jobs);
+  const stepsByInstance = groupJobsByInstance(stepJobs.jobs);
   const dueTags = await loadDueTags(load, snapshot, stepsByInstance, listIdsWith(['OP_TAGS_SET']));
 
   // For each instance under repair, collect the jobs with repair opcodes and the jobs that its `pending` tags
@@ -153,7 +153,7 @@ async function loadDueTags(
   }
 
   const laterTagJobs = await load(tagJobIds.filter((id) => deferrals.some(({ job }) => id > job)));
-  const writers = groupByInstance(laterTagJobs.jobs);
+  const writers = groupJobsByInstance(laterTagJobs.jobs);
 
   const unwritten = deferrals.filter(
     (deferral) => !wereDeferredTagsWritten(deferral, writers.get(deferral.name) ?? []),

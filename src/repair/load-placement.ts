@@ -5,7 +5,7 @@ import { isOcfAgentJobSource } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { checkRequirementsOnNodes, computeRequirementsTimeoutMs } from '../ganeti/node-requirements.ts';
 import { queryLocks, queryNodes } from '../ganeti/queries.ts';
-import { askHail, type HailAnswer, observeInstanceDistribution } from '../placement/observe.ts';
+import { askHailForTargetNodes, type HailAnswer, observeInstanceDistribution } from '../placement/observe.ts';
 import type { RepairFacts, RepairPlan } from './facts.ts';
 import type { RepairInputs, RepairSnapshot } from './load.ts';
 import { isOwnStartOrFailoverJob } from './rules/jobs.ts';
@@ -33,7 +33,7 @@ export async function planRepairsWithPlacement(
     loadForPlan(env, input, draft),
     markLockedNodes(env, input),
   ]);
-  const { advice, problem } = await askHailAboutRepairs(env, { ...withResources, nodes });
+  const { advice, problem } = await askHailForRepairTargetNodes(env, { ...withResources, nodes });
 
   const facts = { ...withResources, nodes, advice };
   return { facts, plan: planRepairsWithTagChanges(facts, newId), hailProblem: problem };
@@ -103,6 +103,6 @@ export async function loadPlacementFacts(
 }
 
 /** Asks `hail` to suggest target nodes for the instances that have to move for their repair. */
-export function askHailAboutRepairs(env: Env, facts: RepairFacts): Promise<HailAnswer> {
-  return askHail(env, toPlacementFacts(facts), listPlacementRequests(facts));
+export function askHailForRepairTargetNodes(env: Env, facts: RepairFacts): Promise<HailAnswer> {
+  return askHailForTargetNodes(env, toPlacementFacts(facts), listPlacementRequests(facts));
 }

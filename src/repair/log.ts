@@ -10,7 +10,7 @@ import {
   type LogEvent,
   readEntriesSince,
 } from '../state/event-log.ts';
-import { publishOneTimeProblem } from '../state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import type {
   InstanceRepairPlan,
   RepairBlockReason,
@@ -67,14 +67,14 @@ export function logRepairPass(
   for (const event of jobEvents) {
     if (event.event !== 'repair-submitted' || event.broken === undefined) continue;
     const text = `${event.instance}: nothing fits better, although ${event.broken}`;
-    publishOneTimeProblem(env, { code: Reason.placementRuleBroken, instances: [event.instance], text });
+    logAndStoreOneTimeProblem(env, { code: Reason.placementRuleBroken, instances: [event.instance], text });
   }
 }
 
 /** Appends events to the event log, and reports a problem if that fails. */
 export function logEvents(env: Env, trigger: string, events: readonly LogEvent[]): void {
   const written = appendEvents(env, trigger, events);
-  if (written.kind === 'failed') publishOneTimeProblem(env, describeLogWriteFailure(written.message));
+  if (written.kind === 'failed') logAndStoreOneTimeProblem(env, describeLogWriteFailure(written.message));
 }
 
 /** The plan for an instance whose job was submitted, or may have been. */

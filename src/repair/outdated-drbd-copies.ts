@@ -1,12 +1,12 @@
 // Lets DRBD promote the outdated copies that a repair plan uses with the administrator's consent.
 
 import type { Env } from '../env/env.ts';
-import { giveUpUnreplicatedWrites } from '../instances/ahead-records.ts';
+import { giveUpUnreplicatedWrites } from '../instances/newer-data-records.ts';
 import { describeUnusableDrbdCopy } from '../instances/rules/mirror.ts';
-import { withFailedNodesAsCause } from '../permissions/rules/table.ts';
+import { attributeActionToFailedNodes } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
-import { publishOneTimeProblem } from '../state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import type { InstanceRepairPlan } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
 import { adviseBootAndReadmitNode } from './rules/guest-diagnosis.ts';
@@ -19,7 +19,7 @@ import { findOutdatedDrbdCopyToPromote } from './rules/readmission-tags.ts';
  * @returns The snapshot, without the repairs whose outdated copy may not be used or could not be made
  * promotable.
  */
-export async function acceptOutdatedDrbdCopies(
+export async function makeOutdatedDrbdCopiesPromotable(
   env: Env,
   snapshot: RepairSnapshot,
   log: (event: InstanceEvent) => void,
@@ -39,7 +39,7 @@ export async function acceptOutdatedDrbdCopies(
     const { name, primary, secondary = '', mayUseOldCopy } = subject;
     if (mayUseOldCopy !== true) continue;
 
-    const situation = withFailedNodesAsCause(facts.situation, primary, secondary);
+    const situation = attributeActionToFailedNodes(facts.situation, primary, secondary);
     const nodeAhead = oldCopy.node === primary ? secondary : primary;
     const attempt = await giveUpUnreplicatedWrites(
       snapshot.instancesSnapshot,
@@ -50,7 +50,7 @@ export async function acceptOutdatedDrbdCopies(
     );
     if (attempt.kind === 'failed') {
       const text = `${name}: its old copy was not accepted: ${attempt.message}`;
-      publishOneTimeProblem(env, {
+      logAndStoreOneTimeProblem(env, {
         code: Reason.repairNotSubmitted,
         topic: name,
         text,

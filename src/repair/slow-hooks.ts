@@ -1,18 +1,18 @@
 // Keeps the slow post hooks of a job that marks a node offline from delaying the failovers from that node.
 
 import type { Env } from '../env/env.ts';
-import { findOpcodeSource } from '../ganeti/job.ts';
+import { findProgramThatSubmittedOpcode } from '../ganeti/job.ts';
 import { isOcfAgentJobSource } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { withoutDependencies } from '../ganeti/opcodes.ts';
-import { listDependencies, type OpenJob } from '../ganeti/open-jobs.ts';
+import { listJobDependencies, type UnfinishedJobWithOpcodes } from '../ganeti/open-jobs.ts';
 import type { RunningHook } from '../ganeti/running-hooks.ts';
-import { endJob, submitJob } from '../permissions/jobs.ts';
-import { type PermissionContext, withFailedNodesAsCause } from '../permissions/rules/table.ts';
+import { cancelOrKillBlockingJob, submitJob } from '../permissions/jobs.ts';
+import { attributeActionToFailedNodes, type PermissionContext } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import { advise } from '../problems/remedy.ts';
 import type { LogEvent } from '../state/event-log.ts';
-import { publishOneTimeProblem } from '../state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import { logEvents } from './log.ts';
 
 /** A job that has marked a node offline, and the post hook for which it still waits. */
@@ -31,15 +31,15 @@ interface JobInHooks {
  * @returns Whether the job was killed.
  * @throws LuxiError
  */
-export async function killOfflineJobInPostHooks(
+export async function killMarkOfflineJobInPostHooks(
   call: LuxiCall,
   env: Env,
   situation: PermissionContext,
   { id, node, hook }: JobInHooks,
-  unfinishedJobs: readonly OpenJob[],
+  unfinishedJobs: readonly UnfinishedJobWithOpcodes[],
 ): Promise<boolean> {
-  const nodeSituation = withFailedNodesAsCause(situation, node);
-  const { done } = await endJob(call, env, nodeSituation, id, 'kill');
+  const nodeSituation = attributeActionToFailedNodes(situation, node);
+  const { done } = await cancelOrKillBlockingJob(call, env, nodeSituation, id, 'kill');
   if (!done) return false;
 
   // Log the killed job as a success: it has marked the node offline, although Ganeti lists it as failed.
@@ -48,11 +48,11 @@ export async function killOfflineJobInPostHooks(
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });
   const remedy = advise('Make that hook faster.');
-  publishOneTimeProblem(env, { code: Reason.jobAborted, topic: `job-${id}`, job: id, text, remedy });
+  logAndStoreOneTimeProblem(env, { code: Reason.jobAborted, topic: `job-${id}`, job: id, text, remedy });
 
   const dependentAgentJobs = unfinishedJobs
-    .filter((job) => listDependencies(job).includes(id))
-    .filter((job) => job.ops.every((op) => isOcfAgentJobSource(findOpcodeSource(op))));
+    .filter((job) => listJobDependencies(job).includes(id))
+    .filter((job) => job.ops.every((op) => isOcfAgentJobSource(findProgramThatSubmittedOpcode(op))));
   for (const job of dependentAgentJobs) {
     const resubmitted = await submitJob(call, env, nodeSituation, withoutDependencies(job.ops));
     const isPowerOff = job.ops[0]?.OP_ID === 'OP_OOB_COMMAND';

@@ -16,11 +16,11 @@ import type { PermissionContext } from '../permissions/rules/table.ts';
 import { listOpenEvacuations } from '../state/incident-tags.ts';
 import type {
   FailedJobSubmission,
-  PolicySource,
   RepairAction,
   RepairFacts,
   RepairInstance,
   RepairPlan,
+  RepairPolicyTagOwner,
   SubmittedRepairJob,
   TagChange,
 } from './facts.ts';
@@ -36,7 +36,7 @@ import {
   hasOngoingStartsOrFailovers,
   orderStartsAndFailovers,
 } from './rules/failover-order.ts';
-import { formatRepairReasonSource, formatTargetNodeReason, isStartOrFailover } from './rules/jobs.ts';
+import { formatRepairReasonTrailSource, formatTargetNodeReason, isStartOrFailover } from './rules/jobs.ts';
 import { getRepairStepPermissionContext } from './rules/permission.ts';
 import { addTagsForNodeReadmission } from './rules/readmission-tags.ts';
 import { buildStepOpcodes, findRepairTargetNode } from './step-opcodes.ts';
@@ -75,7 +75,7 @@ interface SubmitOptions {
   readonly failing: ReadonlyMap<string, string>;
 }
 
-/** The state of one call of `submitPlan`. */
+/** The state of one call of `submitRepairPlanJobs`. */
 interface PlanSubmission extends SubmitOptions {
   readonly call: LuxiCall;
   readonly env: Pick<Env, 'clock'>;
@@ -100,7 +100,7 @@ const JOBS_PER_CALL = 8;
  * are either left to a later repair pass, or submitted with job dependencies. An error of luxid is returned
  * as a result, not thrown.
  */
-export async function submitPlan(
+export async function submitRepairPlanJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   { facts, plan, tagging }: Pick<RepairSnapshot, 'facts' | 'plan' | 'tagging'>,
@@ -483,7 +483,7 @@ const NO_REPAIR = 'tags';
 
 function requestTagJob(
   submission: PlanSubmission,
-  on: PolicySource,
+  on: RepairPolicyTagOwner,
   change: TagChange,
   because: string,
 ): JobRequest {
@@ -502,20 +502,20 @@ function requestTagJob(
 
 function toJobReason({ facts, reason }: PlanSubmission, repairId: string, because: string): JobReason {
   const text = reason === undefined ? because : `${reason}: ${because}`;
-  return { source: formatRepairReasonSource(repairId), text, nowMs: facts.nowMs };
+  return { source: formatRepairReasonTrailSource(repairId), text, nowMs: facts.nowMs };
 }
 
 /**
  * Returns the key of a Ganeti object in the form that `InstanceJob` uses: the bare name of an instance,
  * `cluster`, or the kind followed by the name.
  */
-function toObjectKey(on: PolicySource): string {
+function toObjectKey(on: RepairPolicyTagOwner): string {
   const target = toTagTarget(on);
   if (target.kind === 'cluster') return target.kind;
   return target.kind === 'instance' ? target.name : `${target.kind} ${target.name}`;
 }
 
-function toTagTarget({ object, name }: PolicySource): TagTarget {
+function toTagTarget({ object, name }: RepairPolicyTagOwner): TagTarget {
   if (object === 'cluster') return { kind: object };
   return { kind: object === 'group' ? 'nodegroup' : object, name };
 }

@@ -6,12 +6,12 @@ import { isGuestAbsent } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { createReasonCodeFilter } from '../problems/reasons.ts';
-import { addFirstSeenTimes } from '../state/problems.ts';
+import { addProblemFirstSeenTimes } from '../state/problems.ts';
 import {
   findRecoveryDeadlineMs,
   type InstanceAwaitingRecovery,
+  type InstanceCountsByRepairState,
   isRecoveryOverdue,
-  type RepairCounts,
   type RepairState,
 } from '../state/repair-state.ts';
 import type {
@@ -35,7 +35,7 @@ import {
   REASON_CODE_BY_REPAIR_OBSTACLE,
 } from './rules/problems.ts';
 
-function countProblems({ instances }: RepairPlan): RepairCounts {
+function countProblems({ instances }: RepairPlan): InstanceCountsByRepairState {
   const count = (state: string): number => instances.filter((plan) => plan.state === state).length;
   const blocked = instances.filter(({ diagnosis }) => diagnosis.kind === 'blocked');
 
@@ -272,7 +272,7 @@ export function summarizeRepairPass(
     atMs,
     incidents,
     open: open || faults.isOpen === true || incidents.some(({ status }) => status === 'pending'),
-    reasons: addFirstSeenTimes([...reasons, ...faults.reasons], last.reasons, atMs),
+    reasons: addProblemFirstSeenTimes([...reasons, ...faults.reasons], last.reasons, atMs),
   };
 }
 

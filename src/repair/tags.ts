@@ -5,13 +5,13 @@ import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { SETTINGS } from '../cluster/rules/settings.ts';
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 import {
-  type ExplainedRepairWait,
   type PendingRepair,
-  type PolicySource,
   REPAIR_TYPES,
   type RepairConcurrencyLimits,
   type RepairFacts,
+  type RepairPolicyTagOwner,
   type RepairType,
+  type RepairWaitExplanation,
   type SharedStorageDeclaration,
   type TagChange,
 } from './facts.ts';
@@ -377,7 +377,7 @@ export class RunningRepairCounter {
   }
 
   /** Returns the reason to wait if a limit on parallel repairs is set to 0, which forbids even a failover. */
-  findZeroLimit(): ExplainedRepairWait | undefined {
+  findZeroLimit(): RepairWaitExplanation | undefined {
     const { cluster, node } = this.#limits;
     if (cluster > 0 && node > 0) return undefined;
     return { wait: cluster > 0 ? 'limit-node' : 'limit-cluster', because: 'a tag sets the limit to 0' };
@@ -386,7 +386,7 @@ export class RunningRepairCounter {
   /**
    * Returns the reason to wait if one more repair on these nodes would exceed a limit on parallel repairs.
    */
-  findExceededLimit(nodes: readonly string[]): ExplainedRepairWait | undefined {
+  findExceededLimit(nodes: readonly string[]): RepairWaitExplanation | undefined {
     const { cluster, node } = this.#limits;
     if (this.#count >= cluster) {
       return { wait: 'limit-cluster', because: `repairs.max-parallel allows ${cluster} at a time` };
@@ -401,13 +401,13 @@ export class RunningRepairCounter {
 }
 
 /** The cluster itself, as an object that carries tags. */
-export const CLUSTER_POLICY_SOURCE: PolicySource = { object: 'cluster', name: 'cluster' };
+export const CLUSTER_POLICY_SOURCE: RepairPolicyTagOwner = { object: 'cluster', name: 'cluster' };
 
 /** The objects whose tags affect repairs. */
 export type TaggedClusterObjects = Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>;
 
 interface TaggedObject {
-  readonly on: PolicySource;
+  readonly on: RepairPolicyTagOwner;
   readonly tags: readonly string[];
 }
 

@@ -15,7 +15,7 @@ import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import { readOldMasterStopSchedule } from '../nodes/old-masters.ts';
 import { chooseNodeThatRequestsFencing } from '../nodes/rules/missing.ts';
 import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
-import { queryDetectionTime } from '../pacemaker/failure-detection.ts';
+import { queryFailureDetectionTime } from '../pacemaker/failure-detection.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
@@ -136,7 +136,7 @@ export class NodeFailureRecordingTask implements PeriodicTask<RepairSnapshot> {
     const changed = listChangedNodes(before, failures);
     if (changed.length > 0) {
       const [time, reasons, withheld] = await Promise.all([
-        queryDetectionTime(env),
+        queryFailureDetectionTime(env),
         queryFencingReasons(env, changed, cluster, ssconf),
         predictFencings(env, changed, cluster, ssconf),
       ]);

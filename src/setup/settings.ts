@@ -4,7 +4,7 @@
 import { type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { hashText, hashTrimmedText } from '../env/hash.ts';
-import { SETUP_EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
+import { SETUP_EXAMPLE_FILE, SETUP_YAML_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
 import { DISTRIBUTED_FILE_PATH_PATTERN, isSetupFileEdited, type SetupRecord } from '../state/setup-record.ts';
 import { readConfigAndSecretsFrom } from './observe.ts';
 import { planConfigEditsForRemovedNodes } from './rules/config-differences.ts';
@@ -24,10 +24,10 @@ import { isNotificationTarget } from './rules/receivers.ts';
 import {
   buildSetupRunRecord,
   chooseNodeWithNewestFiles,
-  type SharedFile,
-  type SharedFiles,
+  type DistributedFile,
+  type DistributedFiles,
 } from './rules/shared-files.ts';
-import { listWantedTags, planSettingsImportFromTags } from './rules/tags.ts';
+import { listClusterTagsForConfigFile, planSettingsImportFromTags } from './rules/tags.ts';
 
 /** The settings that one run of setup applies. */
 export interface SetupSettings {
@@ -35,7 +35,7 @@ export interface SetupSettings {
   /** The values of the configuration file, after the command-line options have been applied. */
   readonly entries: ConfigFileValues;
   /** The files to distribute to the nodes: the configuration file and the secrets. */
-  readonly copies: SharedFiles;
+  readonly copies: DistributedFiles;
   /**
    * The record of what this setup run applies, to be stored on each node. Undefined only if a Ganeti hook has
    * started setup in a cluster without a configuration file.
@@ -79,7 +79,7 @@ export async function loadSettings(
   const stored = result.value;
 
   const { parseConfigFile, editConfigFile } = await import('./config-file.ts');
-  const text = stored.texts.get(SETUP_FILE) ?? NEW_FILE;
+  const text = stored.texts.get(SETUP_YAML_FILE) ?? NEW_FILE;
   const previous = stored.record;
   const before = parseConfigFile(text);
   if (before.mistakes.length > 0) {
@@ -106,9 +106,9 @@ export async function loadSettings(
   const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
   if (secrets.kind === 'failed') return failure(explain(secrets));
 
-  const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.value]);
+  const copies = new Map([[SETUP_YAML_FILE, toCopy(SETUP_YAML_FILE, edited)], ...secrets.value]);
   const optionNames = listOptionNames(copies, [before.entries, entries]);
-  const tags = listWantedTags(entries, facts.tags);
+  const tags = listClusterTagsForConfigFile(entries, facts.tags);
   const record = buildSetupRunRecord(previous, copies, { optionNames, tags }, run);
   return { ...common, copies, record, changed: listChanged(stored, copies) };
 }
@@ -123,7 +123,7 @@ async function readStored(env: Env, facts: SetupFacts, isForHook: boolean): Prom
 
   const texts = new Map(read.value);
   const { copies, record } = newest.value.report ?? {};
-  if (isForHook && isSetupFileEdited(copies?.[SETUP_FILE], record)) texts.delete(SETUP_FILE);
+  if (isForHook && isSetupFileEdited(copies?.[SETUP_YAML_FILE], record)) texts.delete(SETUP_YAML_FILE);
 
   return { kind: 'ok', value: { texts, record } };
 }
@@ -138,7 +138,7 @@ function isGiven(given: ConfigFileEdits, key = ''): boolean {
 function explainWith(lines: ReadonlyMap<string, number>, given: ConfigFileEdits): SetupSettings['explain'] {
   return ({ message, key }) => {
     const line = key === undefined || isGiven(given, key) ? undefined : lines.get(key);
-    return [line && `${SETUP_FILE}, line ${line}`, key, message].filter(Boolean).join(': ');
+    return [line && `${SETUP_YAML_FILE}, line ${line}`, key, message].filter(Boolean).join(': ');
   };
 }
 
@@ -194,7 +194,7 @@ export function listNotificationTargets({ entries, copies }: SetupSettings): rea
   return (entries[RECEIVERS] ?? []).map((target) => (target.startsWith(IN_FILE) ? read(target) : target));
 }
 
-function toCopy(source: string, content: string): SharedFile {
+function toCopy(source: string, content: string): DistributedFile {
   return { source, content, hash: hashTrimmedText(content) };
 }
 
@@ -213,10 +213,10 @@ function keepCopies(
   const copies = new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
   if (edited === undefined || record === undefined) return { copies, record, changed: [] };
 
-  const file = toCopy(SETUP_FILE, edited);
-  const described = Object.entries({ ...record.copies, [SETUP_FILE]: file });
+  const file = toCopy(SETUP_YAML_FILE, edited);
+  const described = Object.entries({ ...record.copies, [SETUP_YAML_FILE]: file });
   return {
-    copies: copies.set(SETUP_FILE, file),
+    copies: copies.set(SETUP_YAML_FILE, file),
     record: buildSetupRunRecord(record, described, record, run),
     changed: [],
   };
@@ -271,8 +271,12 @@ function listSources({ entries, nodes }: SetupInput): readonly SecretSource[] {
 type KnownSecrets = StoredSetup & Pick<PreparedEdits, 'urls'>;
 
 /** Reads and validates all secrets. Each run reads the source files again, so a new password takes effect. */
-function readSecrets(env: Env, input: SetupInput, known: KnownSecrets): Result<SharedFiles, ConfigMistake> {
-  const copies = new Map<string, SharedFile>();
+function readSecrets(
+  env: Env,
+  input: SetupInput,
+  known: KnownSecrets,
+): Result<DistributedFiles, ConfigMistake> {
+  const copies = new Map<string, DistributedFile>();
 
   for (const { source, path, key } of listSources(input)) {
     const secret = readSecret(env, source, input.given, known);
@@ -331,7 +335,10 @@ function readSecret(
  * Returns the password files to keep although the configuration file does not mention them. A fence device
  * may still read such a file, for example one that an administrator installed by hand.
  */
-function keepUnnamedPasswords({ devices }: ConfigFileValues, { texts, record }: StoredSetup): SharedFiles {
+function keepUnnamedPasswords(
+  { devices }: ConfigFileValues,
+  { texts, record }: StoredSetup,
+): DistributedFiles {
   const sharedPaths = DEVICE_SECRET_FILES.map(({ password }) => password);
   const nodePaths = Object.values(devices[0]?.nodes ?? {}).flatMap(listBmcPasswordFiles);
   const isOwnSource = (path: string): boolean => (record?.copies[path]?.source ?? path) === path;
@@ -359,7 +366,7 @@ function findContentMistake(key: string, text: string): string | undefined {
  *
  * @param versions The values of the configuration file before and after this run.
  */
-function listOptionNames(copies: SharedFiles, versions: readonly ConfigFileValues[]): readonly string[] {
+function listOptionNames(copies: DistributedFiles, versions: readonly ConfigFileValues[]): readonly string[] {
   const options = [
     ...versions.flatMap(({ devices }) => devices.map((device) => device.options)),
     ...DEVICE_SECRET_FILES.map(({ options: path }) => parseOptionsFile(copies.get(path)?.content)),
@@ -372,7 +379,7 @@ function listOptionNames(copies: SharedFiles, versions: readonly ConfigFileValue
  * previous setup recorded, if there is one. Comparing with the file on disk would miss a new password that an
  * administrator has written directly into that file.
  */
-function listChanged({ texts, record }: StoredSetup, copies: SharedFiles): readonly string[] {
+function listChanged({ texts, record }: StoredSetup, copies: DistributedFiles): readonly string[] {
   const paths = new Set([...copies.keys(), ...Object.keys(record?.copies ?? {})]);
 
   return [...paths].filter((path) => {

@@ -11,7 +11,7 @@ import type { ShunEntry } from '../state/shunned-nodes.ts';
 const SHUN_TABLE = 'inet ganeti_ha_shun';
 
 /** Returns the sections of corosync.conf that belong to this Ganeti node, by name or by address. */
-export function findCorosyncEntries(
+export function findCorosyncSectionsOfNode(
   node: string,
   ssconf: Ssconf,
   members: readonly CorosyncNode[],
@@ -85,7 +85,7 @@ export function filterActiveShunEntries(entries: readonly ShunEntry[]): readonly
 }
 
 /** Returns the valid IP addresses of all shunned nodes, except those of an entry for this host itself. */
-export function listDroppedAddresses(
+export function listShunnedPeerAddresses(
   entries: readonly ShunEntry[],
   localAddresses: readonly string[],
 ): readonly string[] {
@@ -122,7 +122,7 @@ export function buildBlackholeRoutes(addresses: readonly string[]): string {
  */
 export function buildShunRuleset(entries: readonly ShunEntry[], localAddresses: readonly string[]): string {
   const removal = `add table ${SHUN_TABLE}\ndelete table ${SHUN_TABLE}\n`;
-  const addresses = listDroppedAddresses(entries, localAddresses);
+  const addresses = listShunnedPeerAddresses(entries, localAddresses);
   if (addresses.length === 0) return removal;
 
   const chains = buildChain('input', addresses) + buildChain('output', addresses);

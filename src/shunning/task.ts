@@ -6,7 +6,7 @@ import type { Env } from '../env/env.ts';
 import { SHUN_PROGRAM_PATH } from '../env/paths.ts';
 import { listOobPrograms, readConfig } from '../ganeti/config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { readRingFingerprint } from '../pacemaker/membership.ts';
+import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { readShunEntries } from '../state/shunned-nodes.ts';
@@ -43,7 +43,7 @@ export class ShunListSyncTask implements PeriodicTask {
     if (ssconf === undefined) return false;
 
     const entries = readShunEntries(env);
-    const fingerprint = [ssconf.nodeList, ssconf.offlineNodes, readRingFingerprint(env), entries];
+    const fingerprint = [ssconf.nodeList, ssconf.offlineNodes, readCorosyncRingFingerprint(env), entries];
     if (isDeepStrictEqual(fingerprint, this.#settled)) return true;
 
     const isUsed = entries.length > 0 || isConfigured(env);

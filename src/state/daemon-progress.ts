@@ -1,7 +1,7 @@
 // Tracks whether the maintenance daemon makes progress, and how often it had to be restarted.
 
 import type { Env } from '../env/env.ts';
-import { MAINTD_PID_FILE, MAINTD_PROGRESS_FILE, MAINTD_RESTARTS_FILE } from '../env/paths.ts';
+import { MAINTD_HEARTBEAT_DEADLINE_FILE, MAINTD_PID_FILE, MAINTD_RESTARTS_FILE } from '../env/paths.ts';
 import { isSameProcessRunning, readUptimeMs } from '../env/process.ts';
 import { isProcessSuspended } from '../ganeti/daemons.ts';
 import { Reason } from '../problems/codes.ts';
@@ -11,7 +11,7 @@ import { isNumber, isText, readStateFile } from './state-file.ts';
 /**
  * The maintenance daemon's liveness. `none` means that it was not started, and `died` that it exited itself.
  */
-export type DaemonProgress =
+export type MaintdLiveness =
   | { readonly kind: 'works' | 'none' | 'died' }
   | { readonly kind: 'stuck'; readonly pid: number; readonly because: string };
 
@@ -29,7 +29,7 @@ interface DaemonHeartbeat {
 export function writeDaemonHeartbeat(env: Env, owner: string, withinMs: number): void {
   const nowMs = readUptimeMs(env);
   if (nowMs !== undefined) {
-    env.files.write(MAINTD_PROGRESS_FILE, JSON.stringify({ owner, dueMs: nowMs + withinMs }));
+    env.files.write(MAINTD_HEARTBEAT_DEADLINE_FILE, JSON.stringify({ owner, dueMs: nowMs + withinMs }));
   }
 }
 
@@ -37,7 +37,7 @@ export function writeDaemonHeartbeat(env: Env, owner: string, withinMs: number):
  * Returns whether the maintenance daemon runs and makes progress. Reads only small files, because each
  * monitor operation of the master role calls this function.
  */
-export function readDaemonProgress(env: Env): DaemonProgress {
+export function readMaintdLiveness(env: Env): MaintdLiveness {
   const owner = env.files.read(MAINTD_PID_FILE);
   if (owner.kind !== 'ok') return { kind: 'none' };
   if (!isSameProcessRunning(env, owner.value)) return { kind: 'died' };
@@ -45,7 +45,7 @@ export function readDaemonProgress(env: Env): DaemonProgress {
   const pid = Number.parseInt(owner.value, 10);
   if (isProcessSuspended(env, pid)) return { kind: 'stuck', pid, because: 'a signal has stopped it' };
 
-  const heartbeat = readStateFile<DaemonHeartbeat>(env, MAINTD_PROGRESS_FILE, {
+  const heartbeat = readStateFile<DaemonHeartbeat>(env, MAINTD_HEARTBEAT_DEADLINE_FILE, {
     owner: isText,
     dueMs: isNumber,
   });
@@ -75,7 +75,7 @@ export function recordDaemonRestart(env: Env): void {
 }
 
 /** Returns a problem if the maintenance daemon has been restarted too often lately. */
-export function findRepeatedRestarts(env: Env): Problem | undefined {
+export function findMaintdRestartLoop(env: Env): Problem | undefined {
   const count = readRestarts(env).length;
   if (count < TOO_MANY_RESTARTS) return undefined;
 
@@ -87,9 +87,9 @@ export function findRepeatedRestarts(env: Env): Problem | undefined {
 /**
  * Returns a problem if this master's maintenance daemon is not running, is stuck, or keeps being restarted.
  */
-export function findDaemonProblem(env: Env): Problem | undefined {
-  const progress = readDaemonProgress(env);
-  if (progress.kind === 'works') return findRepeatedRestarts(env);
+export function findMaintdLivenessProblem(env: Env): Problem | undefined {
+  const progress = readMaintdLiveness(env);
+  if (progress.kind === 'works') return findMaintdRestartLoop(env);
 
   return progress.kind === 'stuck'
     ? { code: Reason.maintdStuck, text: `ganeti-maintd repairs no instance: ${progress.because}.` }

@@ -1,7 +1,7 @@
 // The entries of the event log as text, for commands and for the status page.
 
 import { isReasonCode, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
-import type { EventFields, LogEvent } from './event-log.ts';
+import type { EventFieldsByKind, LogEvent } from './event-log.ts';
 
 /** The wording for each step of a repair. */
 export const REPAIR_STEP_TEXTS = {
@@ -21,7 +21,9 @@ export const REPAIR_OUTCOME_TEXTS = {
 } as const;
 
 /** The formatter for each kind of event. `addSubject` prefixes the names of the nodes or instances. */
-const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[Kind]) => string } = {
+const EVENT_TEXTS: {
+  readonly [Kind in keyof EventFieldsByKind]: (fields: EventFieldsByKind[Kind]) => string;
+} = {
   decided: ({ decision, text }) => `to be marked ${decision}: ${text}`,
   blocked: ({ text }) => `blocked: ${text}`,
   problem: ({ code, text }) => `${code} ${text}`,
@@ -78,16 +80,19 @@ export function describeInstanceEvent(entry: LogEvent): string {
   return describeFields(entry.event, entry);
 }
 
-function describeSubmittedStep({ step, broken }: EventFields['repair-submitted']): string {
+function describeSubmittedStep({ step, broken }: EventFieldsByKind['repair-submitted']): string {
   const warning = broken === undefined ? '' : `; GNH460 nothing fits better, although ${broken}`;
   return `${describeStep(step)}${warning}`;
 }
 
-function describeBalancing({ from, to = 'other nodes', step }: EventFields['balanced']): string {
+function describeBalancing({ from, to = 'other nodes', step }: EventFieldsByKind['balanced']): string {
   return `${describeStep(step)} from ${from} to ${to}, for balancing`;
 }
 
-function describeFields<Kind extends keyof EventFields>(kind: Kind, fields: EventFields[Kind]): string {
+function describeFields<Kind extends keyof EventFieldsByKind>(
+  kind: Kind,
+  fields: EventFieldsByKind[Kind],
+): string {
   return EVENT_TEXTS[kind](fields);
 }
 

@@ -57,7 +57,7 @@ function formatFrom(number: number, node: string): string {
  * Example: the instance had to leave A, then B, then C. For B, the result is the tags of B and C. For a node
  * that the instance never left, the result is empty.
  */
-export function listTagsSinceLeavingNode(tags: readonly string[], node: string): readonly string[] {
+export function listTagsObsoleteOnReturnToNode(tags: readonly string[], node: string): readonly string[] {
   const departures = readDepartures(tags);
   const first = departures.findIndex(({ tag, number }) => tag === formatFrom(number, node));
   return first === -1 ? [] : departures.slice(first).map(({ tag }) => tag);
@@ -67,7 +67,7 @@ export function listTagsSinceLeavingNode(tags: readonly string[], node: string):
  * Whether a failure has moved the instance away, and it has not returned to any node that it had to leave.
  */
 export function isInstanceDisplacedByFailure(tags: readonly string[], primary: string): boolean {
-  return readDepartures(tags).length > 0 && listTagsSinceLeavingNode(tags, primary).length === 0;
+  return readDepartures(tags).length > 0 && listTagsObsoleteOnReturnToNode(tags, primary).length === 0;
 }
 
 /**
@@ -80,7 +80,7 @@ export function planFormerNodeTags(
 ): { readonly set: readonly string[]; readonly remove: readonly string[] } {
   // The instance already has a tag for this node if somebody has moved it back there by hand, or if this is a
   // second attempt to move it away.
-  const [recorded, ...outdated] = listTagsSinceLeavingNode(tags, node);
+  const [recorded, ...outdated] = listTagsObsoleteOnReturnToNode(tags, node);
   if (recorded !== undefined) return { set: [], remove: outdated };
 
   const lastNumber = readDepartures(tags).at(-1)?.number ?? 0;

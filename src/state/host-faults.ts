@@ -5,7 +5,7 @@ import { GANETI_DATA_DIR, OWN_STATE_DIR, REPAIR_STATE_FILE } from '../env/paths.
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
-import { findRepeatedRestarts } from './daemon-progress.ts';
+import { findMaintdRestartLoop } from './daemon-progress.ts';
 import { readMasterRoleRunState } from './run-state.ts';
 
 /**
@@ -61,7 +61,7 @@ export function findHostFault(env: Env): HostFault | undefined {
   if (diskFault !== undefined) return diskFault;
 
   const isDaemonRestarting =
-    readMasterRoleRunState(env) === 'started' && findRepeatedRestarts(env) !== undefined;
+    readMasterRoleRunState(env) === 'started' && findMaintdRestartLoop(env) !== undefined;
   if (!isDaemonRestarting) return undefined;
 
   // Frequent restarts are not a fault of the host as long as the daemon finishes repair passes between them,

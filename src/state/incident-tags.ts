@@ -118,21 +118,21 @@ export type IncidentTag =
 export type OpenIncident = Extract<IncidentTag, { status: 'pending' }>;
 
 /** Returns the node tag for an incident that is in progress. */
-export function formatOpenTag(incident: Pick<OpenIncident, 'uuid' | 'action' | 'since'>): string {
+export function formatOpenIncidentTag(incident: Pick<OpenIncident, 'uuid' | 'action' | 'since'>): string {
   return `${PREFIX}event:${incident.uuid}:${incident.action}:${incident.since}`;
 }
 
 /** Returns the node tag for an incident that has ended. */
-export function formatFinalTag(word: FinalWord, uuid: string): string {
+export function formatEndedIncidentTag(word: FinalWord, uuid: string): string {
   return `${PREFIX}${word}:${uuid}`;
 }
 
 /**
  * Returns one parsed tag for each incident of a node, in a stable order. Tags in an unknown format are
- * ignored, and so are those that `findObsoleteTags` returns.
+ * ignored, and so are those that `findObsoleteIncidentTags` returns.
  */
 export function readIncidentTags(tags: readonly string[] = []): readonly IncidentTag[] {
-  const obsolete = findObsoleteTags(tags).map(({ tag }) => tag);
+  const obsolete = findObsoleteIncidentTags(tags).map(({ tag }) => tag);
   return parseIncidentTags(tags).filter(({ tag }) => !obsolete.includes(tag));
 }
 
@@ -140,7 +140,7 @@ export function readIncidentTags(tags: readonly string[] = []): readonly Inciden
  * Returns the "in progress" tags of incidents that another tag already marks as ended. A node gets both tags
  * if an incident is cancelled before its "in progress" tag has been written.
  */
-export function findObsoleteTags(tags: readonly string[] = []): readonly IncidentTag[] {
+export function findObsoleteIncidentTags(tags: readonly string[] = []): readonly IncidentTag[] {
   const all = parseIncidentTags(tags);
   const endedIds = all.filter(({ status }) => status !== 'pending').map(({ uuid }) => uuid);
   return all.filter(({ status, uuid }) => status === 'pending' && endedIds.includes(uuid));
@@ -213,7 +213,7 @@ export function findUnfixedFaults(tags?: readonly string[]): readonly IncidentTa
 }
 
 /** Returns the open incident that requires the node to be fenced before any instance leaves it. */
-export function findFencingIncident(tags?: readonly string[]): OpenIncident | undefined {
+export function findIncidentRequiringFencing(tags?: readonly string[]): OpenIncident | undefined {
   return listOpenEvacuations(tags).find(({ action }) => action === 'fence');
 }
 

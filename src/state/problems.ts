@@ -2,7 +2,7 @@
 // ("publishes") its current problems to its own file, with an expiry time.
 
 import type { Env } from '../env/env.ts';
-import { PROBLEMS_DIR } from '../env/paths.ts';
+import { REPORTED_PROBLEMS_DIR } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
 import { toAsciiJson } from '../ganeti/json.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
@@ -14,13 +14,13 @@ import { hasFields, isNumber, readStateFile } from './state-file.ts';
  * - `own-…`: problems that a component on this host has found.
  * - `node-NAME`: on the master, the problems collected from node NAME by the hook `maintd-problems`.
  */
-export type ProblemSource = `own-${string}` | `node-${string}`;
+export type ProblemFileName = `own-${string}` | `node-${string}`;
 
 /** The name of the `ganeti-node` agent's problem file. The agent writes it even if there are no problems. */
-export const NODE_MONITOR_SOURCE: ProblemSource = 'own-ganeti-node';
+export const NODE_AGENT_PROBLEM_FILE_NAME: ProblemFileName = 'own-ganeti-node';
 
 /** The content of a problem file: what one component, such as a resource agent, has found wrong. */
-export interface PublishedProblems {
+export interface ProblemFileContent {
   readonly source: string;
   /** The host's uptime at which this list of problems expires. */
   readonly untilMs: number;
@@ -35,7 +35,7 @@ export function toProblemKey({ code, node, topic }: Problem): string {
 /**
  * Fills in when each problem was first seen. A problem in `before` keeps its time; a new one gets `nowMs`.
  */
-export function addFirstSeenTimes(
+export function addProblemFirstSeenTimes(
   found: readonly Problem[],
   before: readonly Problem[],
   nowMs: number,
@@ -48,25 +48,25 @@ export function addFirstSeenTimes(
 }
 
 /** Saves a component's current problems for the health report. An empty list means that all is well. */
-export function publishProblems(
+export function writeProblemFile(
   env: Env,
-  source: ProblemSource,
+  source: ProblemFileName,
   found: readonly Problem[],
   validMs: number,
 ): void {
   const publishable = found.filter((problem) => !createReasonCodeFilter('view')(problem));
   const untilMs = (readUptimeMs(env) ?? 0) + validMs;
   const previous = publishable.length > 0 ? readPublication(env, source) : undefined;
-  const problems = addFirstSeenTimes(publishable, previous?.problems ?? [], env.clock.now());
-  const publication: PublishedProblems = { source, untilMs, problems };
+  const problems = addProblemFirstSeenTimes(publishable, previous?.problems ?? [], env.clock.now());
+  const publication: ProblemFileContent = { source, untilMs, problems };
 
   // A failed write is not logged, because the master warns about any node without a recent problem file.
-  env.files.write(`${PROBLEMS_DIR}/${source}.json`, toAsciiJson(publication));
+  env.files.write(`${REPORTED_PROBLEMS_DIR}/${source}.json`, toAsciiJson(publication));
 }
 
 /** Removes a component's problems from the health report. */
-export function withdrawProblems({ files }: Env, source: ProblemSource): void {
-  const file = `${PROBLEMS_DIR}/${source}.json`;
+export function deleteProblemFile({ files }: Env, source: ProblemFileName): void {
+  const file = `${REPORTED_PROBLEMS_DIR}/${source}.json`;
   if (files.stat(file).kind === 'file') files.remove(file);
 }
 
@@ -77,24 +77,24 @@ export function withdrawProblems({ files }: Env, source: ProblemSource): void {
 const EVENT_MS = 180_000;
 
 /** Logs a problem that no later check would find again, and adds it to the health report for a while. */
-export function publishOneTimeProblem(env: Env, problem: Problem): void {
+export function logAndStoreOneTimeProblem(env: Env, problem: Problem): void {
   env.log('warning', formatProblem(problem));
 
   const safeKey = toProblemKey(problem).replaceAll(/[^\w.-]/g, '-');
-  publishProblems(env, `own-${safeKey}`, [problem], EVENT_MS);
+  writeProblemFile(env, `own-${safeKey}`, [problem], EVENT_MS);
 }
 
 /** Whether a stored list has only problems that this version understands. After a downgrade it may not. */
-export function areKnownProblems(list: unknown): boolean {
+export function isValidProblemList(list: unknown): boolean {
   const code = (value: unknown): boolean => isReasonCode(String(value));
   const remedy = (value: unknown): boolean => value === undefined || Array.isArray(value);
   return Array.isArray(list) && list.every((problem) => hasFields(problem, { code, remedy }));
 }
 
 /** Reads the problem files of all components on this host, skipping the expired ones. */
-export function readPublishedProblems(env: Pick<Env, 'files'>): readonly PublishedProblems[] {
-  const publications: PublishedProblems[] = [];
-  for (const file of env.files.list(PROBLEMS_DIR)) {
+export function readUnexpiredProblemFiles(env: Pick<Env, 'files'>): readonly ProblemFileContent[] {
+  const publications: ProblemFileContent[] = [];
+  for (const file of env.files.list(REPORTED_PROBLEMS_DIR)) {
     const source = /^(.+)\.json$/.exec(file)?.[1];
     if (source === undefined) continue;
 
@@ -104,11 +104,11 @@ export function readPublishedProblems(env: Pick<Env, 'files'>): readonly Publish
   return publications;
 }
 
-function readPublication(env: Pick<Env, 'files'>, source: string): PublishedProblems | undefined {
-  const stored = readStateFile<PublishedProblems>(env, `${PROBLEMS_DIR}/${source}.json`, {
+function readPublication(env: Pick<Env, 'files'>, source: string): ProblemFileContent | undefined {
+  const stored = readStateFile<ProblemFileContent>(env, `${REPORTED_PROBLEMS_DIR}/${source}.json`, {
     source: (value) => value === source,
     untilMs: isNumber,
-    problems: areKnownProblems,
+    problems: isValidProblemList,
   });
 
   const isValid = stored !== undefined && (readUptimeMs(env) ?? 0) <= stored.untilMs;

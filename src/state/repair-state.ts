@@ -7,8 +7,15 @@ import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../problems/problem.ts';
 import { REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import type { Incident } from './incident-tags.ts';
-import { areKnownProblems } from './problems.ts';
-import { isBooleanValue, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
+import { isValidProblemList } from './problems.ts';
+import {
+  isBooleanValue,
+  isNumber,
+  isObject,
+  isText,
+  makeValidatorOptional,
+  readStateFile,
+} from './state-file.ts';
 
 /** The result of the maintenance daemon's last repair pass, which the agents and `gnt-ha status` show. */
 export interface RepairState {
@@ -20,7 +27,7 @@ export interface RepairState {
   readonly off?: true;
   /** Whether any repair is running or about to start. */
   readonly open: boolean;
-  readonly counts: RepairCounts;
+  readonly counts: InstanceCountsByRepairState;
   /** Instances whose copy on the secondary node is behind, the oldest copy first. */
   readonly behind?: readonly { readonly instance: string; readonly sinceMs: number }[] | undefined;
   /** The nodes that are proven to be down, and that do not answer the daemon's polls. */
@@ -72,7 +79,7 @@ export function isRecoveryOverdue(wait: InstanceAwaitingRecovery, nowMs: number)
 }
 
 /** The number of instances in each repair state. */
-export interface RepairCounts {
+export interface InstanceCountsByRepairState {
   readonly pending: number;
   readonly failed: number;
   readonly suspended: number;
@@ -109,17 +116,17 @@ export function readRepairState(
 ): RepairState | undefined {
   const state = readStateFile<OwnedState>(env, REPAIR_STATE_FILE, {
     owner: isText,
-    off: isOptional(isBooleanValue),
+    off: makeValidatorOptional(isBooleanValue),
     atMs: isNumber,
     open: isBooleanValue,
     counts: isObject,
-    behind: isOptional(Array.isArray),
-    dead: isOptional(Array.isArray),
-    reasons: areKnownProblems,
+    behind: makeValidatorOptional(Array.isArray),
+    dead: makeValidatorOptional(Array.isArray),
+    reasons: isValidProblemList,
     waits: Array.isArray,
     incidents: Array.isArray,
-    balancing: isOptional(isText),
-    taskSuccesses: isOptional(isObject),
+    balancing: makeValidatorOptional(isText),
+    taskSuccesses: makeValidatorOptional(isObject),
   });
   if (state === undefined || !isSameProcessRunning(env, state.owner)) return undefined;
 

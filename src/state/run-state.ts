@@ -5,15 +5,15 @@ import type { Env, Files } from '../env/env.ts';
 import {
   MAINTD_PID_FILE,
   MASTER_IP_MISSING_FILE,
-  MASTER_STARTED_FILE,
-  MASTER_STARTING_FILE,
+  MASTER_STARTED_MARKER_FILE,
+  MASTER_STARTING_MARKER_FILE,
   MASTER_STEPPED_DOWN_FILE,
   NO_VOTING_ENV_FILE,
-  NO_VOTING_FILE,
+  NO_VOTING_SHELL_FRAGMENT_FILE,
   NODE_RESOURCE_STARTED_FILE,
-  OLD_CONFIG_ACCEPTED_FILE,
+  OLD_GANETI_CONFIG_ACCEPTED_AT_FILE,
   OWN_NODE_MARKED_OFFLINE_FILE,
-  PROMOTABLE_STARTED_FILE,
+  PROMOTABLE_RESOURCE_STARTED_FILE,
 } from '../env/paths.ts';
 import { formatProcessIdentity, isSameProcessRunning, readFileOrEmpty } from '../env/process.ts';
 import { ssconfPath } from '../ganeti/ssconf.ts';
@@ -24,15 +24,17 @@ import { isNumber, type PersistentFile, replacePersistentFile } from './state-fi
  * Checks only two files, because monitors call this function.
  */
 export function isVotingDisabled({ files }: { readonly files: Files }): boolean {
-  return [NO_VOTING_FILE, NO_VOTING_ENV_FILE].some((file) => files.stat(file).kind !== 'missing');
+  return [NO_VOTING_SHELL_FRAGMENT_FILE, NO_VOTING_ENV_FILE].some(
+    (file) => files.stat(file).kind !== 'missing',
+  );
 }
 
 /**
  * Makes luxid and wconfd hold Ganeti's master vote again at their next start. The function only removes
  * files, so it works on a full disk, and within the one second that the agent's `stop` action allows for it.
  */
-export function restoreVoting({ files }: { readonly files: Files }): Attempt {
-  const results = [NO_VOTING_ENV_FILE, NO_VOTING_FILE].map((file) => files.remove(file));
+export function restoreGanetiMasterVoting({ files }: { readonly files: Files }): Attempt {
+  const results = [NO_VOTING_ENV_FILE, NO_VOTING_SHELL_FRAGMENT_FILE].map((file) => files.remove(file));
   return results.find(({ kind }) => kind === 'failed') ?? { kind: 'done' };
 }
 
@@ -52,13 +54,15 @@ export type MasterRoleRunState =
 
 export function readMasterRoleRunState(env: Env): MasterRoleRunState {
   if (env.files.stat(MASTER_STEPPED_DOWN_FILE).kind === 'file') return 'stepped-down';
-  return env.files.stat(MASTER_STARTED_FILE).kind === 'file' ? 'started' : 'none';
+  return env.files.stat(MASTER_STARTED_MARKER_FILE).kind === 'file' ? 'started' : 'none';
 }
 
 /** Records that the master role has been started on this node. */
 export function markMasterStarted(env: Env): Attempt {
   const removed = env.files.remove(MASTER_STEPPED_DOWN_FILE);
-  return removed.kind === 'failed' ? removed : env.files.write(MASTER_STARTED_FILE, `${env.clock.now()}\n`);
+  return removed.kind === 'failed'
+    ? removed
+    : env.files.write(MASTER_STARTED_MARKER_FILE, `${env.clock.now()}\n`);
 }
 
 /**
@@ -98,21 +102,21 @@ export function isMasterIpMissing(env: Env): boolean {
 export function markMasterSteppedDown(env: Env): Attempt {
   // Remove files before writing one, because removing works even on a full disk. If the write then fails, the
   // missing `master.started` still makes the next monitor ask the other nodes who the master is.
-  const removed = env.files.remove(MASTER_STARTED_FILE);
-  const restored = restoreVoting(env);
+  const removed = env.files.remove(MASTER_STARTED_MARKER_FILE);
+  const restored = restoreGanetiMasterVoting(env);
   const written = env.files.write(MASTER_STEPPED_DOWN_FILE, `${env.clock.now()}\n`);
 
   return [removed, restored].find(({ kind }) => kind === 'failed') ?? written;
 }
 
-/** Whether the maintenance daemon runs here. It may be stuck: see `readDaemonProgress`. */
+/** Whether the maintenance daemon runs here. It may be stuck: see `readMaintdLiveness`. */
 export function isMaintenanceDaemonRunning(env: Env): boolean {
   return isSameProcessRunning(env, readFileOrEmpty(env, MAINTD_PID_FILE));
 }
 
 /** Whether a `start` of the master role is running on this host. */
 export function isMasterRoleStarting(env: Env): boolean {
-  return isSameProcessRunning(env, readFileOrEmpty(env, MASTER_STARTING_FILE));
+  return isSameProcessRunning(env, readFileOrEmpty(env, MASTER_STARTING_MARKER_FILE));
 }
 
 /**
@@ -120,21 +124,21 @@ export function isMasterRoleStarting(env: Env): boolean {
  * `stop` removes. Without that file the monitor would report "running" after a stop, so Pacemaker would treat
  * the resource as active on every node, and `ocf-tester` would reject the agent.
  */
-export function isNodeStarted(env: Env): boolean {
+export function isNodeResourceStarted(env: Env): boolean {
   return env.files.stat(NODE_RESOURCE_STARTED_FILE).kind === 'file';
 }
 
-/** Checks that the file behind `isNodeStarted` is accessible, so that its result can be trusted. */
+/** Checks that the file behind `isNodeResourceStarted` is accessible, so that its result can be trusted. */
 export function checkRunStateReadable(env: Env): Attempt {
   const stat = env.files.stat(NODE_RESOURCE_STARTED_FILE);
   return stat.kind === 'unreadable' ? { kind: 'failed', message: stat.message } : { kind: 'done' };
 }
 
-export function markNodeStarted(env: Env): Attempt {
+export function markNodeResourceStarted(env: Env): Attempt {
   return env.files.write(NODE_RESOURCE_STARTED_FILE, `${env.clock.now()}\n`);
 }
 
-export function markNodeStopped(env: Env): Attempt {
+export function markNodeResourceStopped(env: Env): Attempt {
   return env.files.remove(NODE_RESOURCE_STARTED_FILE);
 }
 
@@ -143,15 +147,15 @@ export function markNodeStopped(env: Env): Attempt {
  * `readMasterRoleRunState` tells whether that instance is promoted.
  */
 export function isPromotableStarted(env: Env): boolean {
-  return env.files.stat(PROMOTABLE_STARTED_FILE).kind === 'file';
+  return env.files.stat(PROMOTABLE_RESOURCE_STARTED_FILE).kind === 'file';
 }
 
 export function markPromotableStarted(env: Env): Attempt {
-  return env.files.write(PROMOTABLE_STARTED_FILE, `${env.clock.now()}\n`);
+  return env.files.write(PROMOTABLE_RESOURCE_STARTED_FILE, `${env.clock.now()}\n`);
 }
 
 export function markPromotableStopped(env: Env): Attempt {
-  return env.files.remove(PROMOTABLE_STARTED_FILE);
+  return env.files.remove(PROMOTABLE_RESOURCE_STARTED_FILE);
 }
 
 /**
@@ -170,12 +174,12 @@ export function markMasterAndCloneStopped(env: Env): Attempt {
  * The other candidates name the old master until they have loaded the new configuration. Without the marker,
  * our node agent would conclude that this node is a stale master.
  */
-export async function withMasterStartingFile<T>(env: Env, start: () => Promise<T>): Promise<T> {
-  env.files.write(MASTER_STARTING_FILE, formatProcessIdentity(env));
+export async function runWhileMarkedAsMasterStarting<T>(env: Env, start: () => Promise<T>): Promise<T> {
+  env.files.write(MASTER_STARTING_MARKER_FILE, formatProcessIdentity(env));
   try {
     return await start();
   } finally {
-    env.files.remove(MASTER_STARTING_FILE);
+    env.files.remove(MASTER_STARTING_MARKER_FILE);
   }
 }
 
@@ -212,10 +216,10 @@ const OLD_CONFIG_ACCEPTED_MS = 600_000;
 
 /** Allows the master role to start on this node for ten minutes, even if a newer configuration may exist. */
 export function allowMasterWithOutdatedConfig({ files }: Env): Attempt {
-  return files.write(OLD_CONFIG_ACCEPTED_FILE, '');
+  return files.write(OLD_GANETI_CONFIG_ACCEPTED_AT_FILE, '');
 }
 
 export function isOutdatedConfigAllowed({ files, clock }: Env): boolean {
-  const file = files.stat(OLD_CONFIG_ACCEPTED_FILE);
+  const file = files.stat(OLD_GANETI_CONFIG_ACCEPTED_AT_FILE);
   return file.kind === 'file' && Math.abs(clock.now() - file.mtimeMs) < OLD_CONFIG_ACCEPTED_MS;
 }

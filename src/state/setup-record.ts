@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
-import { LAST_APPLIED_SETUP_FILE, SETUP_FILE } from '../env/paths.ts';
+import { LAST_APPLIED_SETUP_FILE, SETUP_YAML_FILE } from '../env/paths.ts';
 import { parseAs, parseJson } from '../ganeti/json.ts';
 
 /**
@@ -48,5 +48,5 @@ export function readSetupRecord({ files }: Pick<Env, 'files'>): SetupRecord | un
 
 /** Whether the configuration file, given by its hash, exists and differs from the one that setup applied. */
 export function isSetupFileEdited(hash: string | undefined, record: SetupRecord | undefined): boolean {
-  return hash !== undefined && hash !== record?.copies[SETUP_FILE]?.hash;
+  return hash !== undefined && hash !== record?.copies[SETUP_YAML_FILE]?.hash;
 }

@@ -76,6 +76,6 @@ export function isShunListDamaged(env: Pick<Env, 'files'>): boolean {
  * Whether a node still answered when the firewall cut it off. If so, its lack of answers since then does not
  * show that it is dead.
  */
-export function isShunnedWhileUp(env: Pick<Env, 'files'>, node: string): boolean {
+export function wasNodeUpWhenShunned(env: Pick<Env, 'files'>, node: string): boolean {
   return readShunEntries(env).some((entry) => entry.node === node && entry.state === 'shunned-up');
 }

@@ -46,7 +46,7 @@ export function replacePersistentFile(
   file: PersistentFile,
   text: string | undefined,
 ): Attempt {
-  const backedUp = backUpUnknownContent({ files }, file);
+  const backedUp = backUpIfRewriteWouldLoseData({ files }, file);
   if (backedUp.kind === 'failed') return backedUp;
 
   return text === undefined ? files.remove(file.path) : files.write(file.path, text);
@@ -60,7 +60,7 @@ export function replacePersistentFile(
  *
  * @returns A failure if the copy is needed and cannot be written.
  */
-export function backUpUnknownContent(
+export function backUpIfRewriteWouldLoseData(
   { files }: { readonly files: Files },
   { path, rewrite }: PersistentFile,
 ): Attempt {
@@ -106,7 +106,7 @@ export const isBooleanValue = (value: unknown): boolean => typeof value === 'boo
 export const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
 
 /** Wraps a validation function so that it also accepts undefined and null. */
-export const isOptional =
+export const makeValidatorOptional =
   (isValid: (value: unknown) => boolean) =>
   (value: unknown): boolean =>
     value === undefined || value === null || isValid(value);

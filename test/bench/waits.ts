@@ -6,7 +6,7 @@ import { connect, createServer } from 'node:net';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { INSTANCE_START_GATE_FILE, MASTER_STARTED_FILE } from '../../src/env/paths.ts';
+import { INSTANCES_NEEDING_START_CHECK_FILE, MASTER_STARTED_MARKER_FILE } from '../../src/env/paths.ts';
 import { NODED_PORT } from '../../src/ganeti/noded.ts';
 import { startProgram } from '../programs/agent-run.ts';
 import { makeWorld, TEST_PROCESS, type World } from '../programs/world.ts';
@@ -82,7 +82,7 @@ async function timeScript(
 
 /** Prepares a busy master of a large cluster, on which one of 20 jobs starts an instance that is not in doubt. */
 function prepareGate(world: World): readonly WaitCase[] {
-  world.put(MASTER_STARTED_FILE, '');
+  world.put(MASTER_STARTED_MARKER_FILE, '');
   const doubts = Array.from({ length: 1_000 }, (_, index) => `doubt other${index}\n`).join('');
   for (let id = 1; id <= 20; id++) {
     const input = {
@@ -97,7 +97,10 @@ function prepareGate(world: World): readonly WaitCase[] {
     title,
     budgetMs: 100,
     measure: () => {
-      world.put(INSTANCE_START_GATE_FILE, `${TEST_PROCESS.trim()} ${Math.floor(uptime())}\n${doubts}`);
+      world.put(
+        INSTANCES_NEEDING_START_CHECK_FILE,
+        `${TEST_PROCESS.trim()} ${Math.floor(uptime())}\n${doubts}`,
+      );
       return timeScript(world, 'hooks/instance-hook', join(PROJECT, 'build/root', BINARY), {
         GANETI_OP_CODE: 'OP_INSTANCE_STARTUP',
         GANETI_INSTANCE_NAME: 'web',

@@ -2,9 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { BrokenRule, HailAdvice, SoftRule } from '../../src/placement/facts.ts';
+import type {
+  HailTargetNodeByInstance,
+  SoftPlacementRule,
+  ViolatedPlacementRule,
+} from '../../src/placement/facts.ts';
 import { compareBrokenRules, createPlacementRuleChecker } from '../../src/placement/rules/broken-rules.ts';
-import { formatHailInput, parseHailAdvice } from '../../src/placement/rules/hail.ts';
+import { formatHailInput, parseHailTargetNodes } from '../../src/placement/rules/hail.ts';
 import { placeInstances } from '../../src/placement/rules/place.ts';
 import { runInLayer } from '../lab/layer/in-layer.ts';
 import {
@@ -17,19 +21,23 @@ import {
 } from './hail-clusters.ts';
 
 /** One answer for each question. Without a question there is no advice. */
-async function askRealHail(questions: readonly (string | undefined)[]): Promise<readonly HailAdvice[]> {
+async function askRealHail(
+  questions: readonly (string | undefined)[],
+): Promise<readonly HailTargetNodeByInstance[]> {
   const loop = 'while read -r line; do printf %s "$line" | /usr/lib/ganeti/iallocators/hail -; done';
   const input = questions.map((question) => (question === undefined ? '' : `${question}\n`)).join('');
   const { stdout } = await runInLayer(['bash', '-ec', loop], { agents: false, input, timeoutMs: 300_000 });
   const lines = stdout.split('\n');
   return questions.map((question) => {
     const line = question === undefined ? undefined : (lines.shift() ?? '');
-    return line === undefined ? new Map() : (parseHailAdvice(line) ?? assert.fail(`${line} for ${question}`));
+    return line === undefined
+      ? new Map()
+      : (parseHailTargetNodes(line) ?? assert.fail(`${line} for ${question}`));
   });
 }
 
 /** The rules for which hail refuses a node. It only weighs the others. */
-const REFUSALS: readonly SoftRule[] = [
+const REFUSALS: readonly SoftPlacementRule[] = [
   'migration-tag',
   'memory',
   'exclusion-tag',
@@ -38,7 +46,7 @@ const REFUSALS: readonly SoftRule[] = [
   'vcpu-ratio',
 ];
 
-function assess(cluster: GeneratedCluster, instance: string, node: string): readonly BrokenRule[] {
+function assess(cluster: GeneratedCluster, instance: string, node: string): readonly ViolatedPlacementRule[] {
   const { layout, targets } = toFacts(cluster);
   const resident = layout?.instances.get(instance);
   const load = layout?.nodes.get(node);
@@ -84,7 +92,7 @@ async function compareRefusals(count: number): Promise<void> {
 }
 
 /** For hail a location with rivals costs the same, however many they are. Among those we prefer fewer rivals. */
-function weighLikeHail(broken: readonly BrokenRule[]): number {
+function weighLikeHail(broken: readonly ViolatedPlacementRule[]): number {
   const locations = new Set(broken.flatMap(({ rule, text }) => (rule === 'location-tag' ? [text] : [])));
   const others = broken.filter(({ rule }) => rule !== 'location-tag');
   return others.reduce(

@@ -12,7 +12,7 @@ import {
   setProperties,
   setProperty,
 } from '../../src/pacemaker/changes/properties.ts';
-import { readProperties } from '../../src/pacemaker/cib.ts';
+import { queryGanetiHaProperties } from '../../src/pacemaker/cib.ts';
 import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
@@ -65,10 +65,10 @@ describe("our properties with Pacemaker's own tools", { skip: needsRoot }, () =>
       DONE,
     );
     const properties = { [A]: 'ahead 2026-01-01T00:00:00Z', [B]: 'two', [C]: '' };
-    assert.deepEqual(await readProperties(env, TIMEOUT_MS), { kind: 'ok', value: properties });
+    assert.deepEqual(await queryGanetiHaProperties(env, TIMEOUT_MS), { kind: 'ok', value: properties });
     assert.deepEqual(await deleteProperties(env, [A, C], TIMEOUT_MS), DONE);
     assert.deepEqual(await deleteProperties(env, [A], TIMEOUT_MS), DONE, 'it is gone already');
-    assert.deepEqual(await readProperties(env, TIMEOUT_MS), { kind: 'ok', value: { [B]: 'two' } });
+    assert.deepEqual(await queryGanetiHaProperties(env, TIMEOUT_MS), { kind: 'ok', value: { [B]: 'two' } });
   });
 
   it('raise admin_epoch to the number of the ring, and never lower it', async () => {

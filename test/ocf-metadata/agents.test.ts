@@ -9,7 +9,7 @@ import { ganetiMaster } from '../../ocf-metadata/ganeti-master.ts';
 import { ganetiMasterPromotable } from '../../ocf-metadata/ganeti-master-promotable.ts';
 import { current, generatedFiles } from '../../packaging/docs/generated.ts';
 import { readOcfCall } from '../../src/ocf/call.ts';
-import { masterActions, promotableActions } from '../../src/ocf-actions/actions.ts';
+import { masterAgentActions, promotableAgentActions } from '../../src/ocf-actions/actions.ts';
 
 /** The values that the longdesc of each parameter must name. */
 const NAMED: Readonly<Record<string, readonly string[]>> = {
@@ -71,8 +71,8 @@ describe('the two forms of the master role', () => {
         );
       }
     }
-    assert.ok(ROLE_ACTIONS.every((action) => Object.hasOwn(promotableActions.actions, action)));
-    assert.ok(ROLE_ACTIONS.every((action) => !Object.hasOwn(masterActions.actions, action)));
+    assert.ok(ROLE_ACTIONS.every((action) => Object.hasOwn(promotableAgentActions.actions, action)));
+    assert.ok(ROLE_ACTIONS.every((action) => !Object.hasOwn(masterAgentActions.actions, action)));
   });
 
   it('take the same parameters, except for non_candidate', () => {

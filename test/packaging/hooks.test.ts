@@ -12,7 +12,7 @@ import {
   DRBD_STATE_FILE,
   GANETI_DATA_DIR,
   LAST_IDLE_NODE_PASS_FILE,
-  MASTER_STARTED_FILE,
+  MASTER_STARTED_MARKER_FILE,
 } from '../../src/env/paths.ts';
 import type { ShellAnsweredHookRequest } from '../../src/ganeti/guests-hook.ts';
 import { encodeHookRequestAsEnv } from '../../src/ganeti/hooks.ts';
@@ -54,14 +54,14 @@ function runJob(node: string, source: string, id = 109, parameters: object = {})
 describe('the hook for changes of nodes', () => {
   beforeEach(() => {
     script(BINARY, 'exit 65');
-    script(MASTER_STARTED_FILE, '');
+    script(MASTER_STARTED_MARKER_FILE, '');
     rmSync(`${root}/var`, { recursive: true, force: true });
     runJob('h3', 'gnt:client:gnt-node');
   });
 
   test('refuses a change only if Pacemaker runs the master role', () => {
     assert.equal(hook(), 1);
-    rmSync(root + MASTER_STARTED_FILE);
+    rmSync(root + MASTER_STARTED_MARKER_FILE);
     assert.equal(hook(), 0);
   });
 

@@ -8,11 +8,11 @@ import { describe, it } from 'node:test';
 import {
   GANETI_DATA_DIR,
   HOST_SHUTTING_DOWN_FILE,
-  INSTANCE_START_GATE_FILE,
+  INSTANCES_NEEDING_START_CHECK_FILE,
   LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
-  MASTER_STARTED_FILE,
-  MASTER_STARTING_FILE,
+  MASTER_STARTED_MARKER_FILE,
+  MASTER_STARTING_MARKER_FILE,
 } from '../../src/env/paths.ts';
 import { createRealEnv } from '../../src/env/real.ts';
 import {
@@ -24,7 +24,7 @@ import {
 import type { Opcode } from '../../src/ganeti/opcodes.ts';
 import { runOpcodeSafetyGate } from '../../src/instances/gate.ts';
 import { readInstanceHookFacts } from '../../src/instances/instance-hook.ts';
-import { decideIfOpcodeNeedsCheck } from '../../src/instances/rules/instance-hook.ts';
+import { decideIfOpcodeNeedsSafetyCheck } from '../../src/instances/rules/instance-hook.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import { runAgent } from '../programs/agent-run.ts';
 import { buildHookVariables, type HookCall } from '../simulator/ganeti/hook-variables.ts';
@@ -39,12 +39,12 @@ const UPTIME_SECONDS = 1_000;
 const MIGRATED = `${LAST_MIGRATION_TIMES_DIR}/web`;
 const OFFLINE = { [`${GANETI_DATA_DIR}/ssconf_offline_nodes`]: 'h3' };
 const CONFIGURED = { [CIB_FILE]: '<primitive type="ganeti-master"/>' };
-const WITHOUT_ROLE = { ...CONFIGURED, [MASTER_STARTED_FILE]: undefined };
-const GOING_DOWN = { [MASTER_STARTED_FILE]: undefined, [HOST_SHUTTING_DOWN_FILE]: 'h3' };
+const WITHOUT_ROLE = { ...CONFIGURED, [MASTER_STARTED_MARKER_FILE]: undefined };
+const GOING_DOWN = { [MASTER_STARTED_MARKER_FILE]: undefined, [HOST_SHUTTING_DOWN_FILE]: 'h3' };
 
 /** What the daemon's last pass has published. */
 function pass(lines: string, ageSeconds = 10): Files {
-  return { [INSTANCE_START_GATE_FILE]: `7 70 ${UPTIME_SECONDS - ageSeconds}\n${lines}` };
+  return { [INSTANCES_NEEDING_START_CHECK_FILE]: `7 70 ${UPTIME_SECONDS - ageSeconds}\n${lines}` };
 }
 
 const DEAD = { ...OFFLINE, ...pass('dead h3') };
@@ -100,7 +100,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     'a start by a pass that is almost six minutes old': { ...START, files: pass('', 359) },
     'each start where Pacemaker runs no master role': {
       ...START,
-      files: { ...pass('doubt web'), [MASTER_STARTED_FILE]: undefined },
+      files: { ...pass('doubt web'), [MASTER_STARTED_MARKER_FILE]: undefined },
     },
     'a start on the master that Pacemaker has chosen': { ...START, files: CONFIGURED },
     'a start whose job runs on another node': { ...START, name: 'db', files: WITHOUT_ROLE },
@@ -148,7 +148,11 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     'an instance in doubt': { ...START, files: pass('doubt web') },
     'an instance in doubt while the master role starts': {
       ...START,
-      files: { ...pass('doubt web'), [MASTER_STARTED_FILE]: undefined, [MASTER_STARTING_FILE]: '' },
+      files: {
+        ...pass('doubt web'),
+        [MASTER_STARTED_MARKER_FILE]: undefined,
+        [MASTER_STARTING_MARKER_FILE]: '',
+      },
     },
     'an instance in doubt whose node is dead': { ...FAILOVER, files: pass('dead h3\ndoubt web') },
     'a failover that ignores the consistency': { ...FAILOVER, op: { ignore_consistency: true } },
@@ -173,7 +177,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     },
     'each instance without a daemon': { ...START, files: { [MAINTD_PID_FILE]: undefined } },
     'a start on a master that Pacemaker has not confirmed': { ...START, files: WITHOUT_ROLE },
-    'each instance without a pass': { ...START, files: { [INSTANCE_START_GATE_FILE]: undefined } },
+    'each instance without a pass': { ...START, files: { [INSTANCES_NEEDING_START_CHECK_FILE]: undefined } },
   },
   'has the gate allow': {
     'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
@@ -224,7 +228,7 @@ function prepare({
     '/proc/uptime': `${UPTIME_SECONDS}.50 0`,
     ...toJobFiles(110, input),
     ...toJobFiles(111, other),
-    [MASTER_STARTED_FILE]: '',
+    [MASTER_STARTED_MARKER_FILE]: '',
     [MAINTD_PID_FILE]: '7 70',
     ...pass('doubt web2'),
     ...files,
@@ -251,7 +255,7 @@ describe('the decision of the hook', () => {
       it(`${verb} ${title}`, async () => {
         const call = prepare(given);
         const env = createRealEnv({ ...buildHookVariables(call), GANETI_HA_ROOT: root }, () => {});
-        const decision = decideIfOpcodeNeedsCheck(readInstanceHookFacts(env, call.name));
+        const decision = decideIfOpcodeNeedsSafetyCheck(readInstanceHookFacts(env, call.name));
         const isRefused = (await runOpcodeSafetyGate(env, 'web', false)).kind === 'refusal';
 
         const words = {
@@ -343,6 +347,6 @@ describe('the hook', () => {
       runScript(prepare({ ...MIGRATE, files: { [LAST_MIGRATION_TIMES_DIR]: 'not a folder' } })),
       0,
     );
-    assert.equal(existsSync(root + INSTANCE_START_GATE_FILE), false);
+    assert.equal(existsSync(root + INSTANCES_NEEDING_START_CHECK_FILE), false);
   });
 });

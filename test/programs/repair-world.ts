@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { updateFencingObservations } from '../../src/cluster/rules/fencing-proof.ts';
-import { NODE_OBSERVATIONS_FILE } from '../../src/env/paths.ts';
+import { addSnapshotToFencingHistory } from '../../src/cluster/rules/fencing-proof.ts';
+import { LOCAL_FENCING_HISTORY_FILE } from '../../src/env/paths.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
 import type { ClusterDescription, InstanceDescription } from '../luxi-cluster/description.ts';
 import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
@@ -42,12 +42,12 @@ function describedCluster(change: Partial<ClusterDescription> = {}): ClusterDesc
 export function rememberMembers(world: World): void {
   const nodes = world.nodes.map((name) => ({ name: name.replace(/\..*/, ''), online: true, pending: false }));
   const ring = Number(readFileSync(`${world.root}/var/lib/corosync/ringid_1`).readBigUInt64LE());
-  const seen = updateFencingObservations(
+  const seen = addSnapshotToFencingHistory(
     undefined,
     { nodes, ring, fenceEvents: [], fenceHistoryKnown: true },
     Date.now(),
   );
-  world.put(NODE_OBSERVATIONS_FILE, JSON.stringify(seen));
+  world.put(LOCAL_FENCING_HISTORY_FILE, JSON.stringify(seen));
 }
 
 /** Defines a test on the master of such a cluster. luxid answers as this cluster would. */

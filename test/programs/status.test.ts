@@ -13,7 +13,7 @@ import { readUptimeMs } from '../../src/env/process.ts';
 import { createRealEnv } from '../../src/env/real.ts';
 import { writeLastClusterCheckResult } from '../../src/health/instances.ts';
 import { createStatusCache } from '../../src/health/observe.ts';
-import { publishProblems } from '../../src/state/problems.ts';
+import { writeProblemFile } from '../../src/state/problems.ts';
 import { STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
@@ -32,7 +32,7 @@ async function status(world: World): Promise<{ readonly code: number | undefined
 /** What the maintenance daemon publishes when it has asked all nodes, and has found nothing. */
 function publishAllWell(world: World): void {
   const env = createRealEnv({ GANETI_HA_ROOT: world.root }, () => {});
-  for (const node of world.nodes) publishProblems(env, `node-${node}`, [], 60_000);
+  for (const node of world.nodes) writeProblemFile(env, `node-${node}`, [], 60_000);
   world.put(
     INSTANCE_LIST_FILE,
     JSON.stringify({ owner: world.read(MAINTD_PID_FILE), basis: '', instances: [] }),

@@ -16,7 +16,7 @@ import {
 import type { Server } from 'node:net';
 import { hostname, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { MAINTD_PROGRESS_FILE } from '../../src/env/paths.ts';
+import { MAINTD_HEARTBEAT_DEADLINE_FILE } from '../../src/env/paths.ts';
 import { formatProcessIdentity } from '../../src/env/process.ts';
 import { createRealEnv } from '../../src/env/real.ts';
 import { smallConfig } from '../src/ganeti/config-data.ts';
@@ -274,7 +274,10 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   world.pacemaker({});
   world.put(CIB, formatCib());
   if (maintained) {
-    world.put(MAINTD_PROGRESS_FILE, JSON.stringify({ owner: TEST_PROCESS, dueMs: Number.MAX_SAFE_INTEGER }));
+    world.put(
+      MAINTD_HEARTBEAT_DEADLINE_FILE,
+      JSON.stringify({ owner: TEST_PROCESS, dueMs: Number.MAX_SAFE_INTEGER }),
+    );
     world.put(MAINTD_PID_FILE, TEST_PROCESS);
   }
   world.put('/answers/new-master', `${ganetiName(me)}\n`);

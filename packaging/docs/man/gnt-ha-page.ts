@@ -4,7 +4,7 @@ import type { Option } from 'commander';
 import { FIRST_STEPS_HELP, findHelp } from '../../../src/cli/help.ts';
 import { SUBCOMMANDS } from '../../../src/cli/main.ts';
 import { type Subcommand, USAGE_ERROR } from '../../../src/cli/shared.ts';
-import { DOCS_DIR, EVENT_LOG_FILE, SETUP_EXAMPLE_FILE, SETUP_FILE } from '../../../src/env/paths.ts';
+import { DOCS_DIR, EVENT_LOG_FILE, SETUP_EXAMPLE_FILE, SETUP_YAML_FILE } from '../../../src/env/paths.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, subheading, title, verbatim } from './roff.ts';
 
@@ -47,7 +47,7 @@ export function gntHaPage({ version, date }: Edition): string {
     entry(DOCS_DIR, [
       'The documentation. Begin with README.md. The directory reference/reasons contains the explanations that gnt-ha why prints for reason codes.',
     ]),
-    entry(SETUP_FILE, [`The configuration file. ${SETUP_EXAMPLE_FILE} explains each key.`]),
+    entry(SETUP_YAML_FILE, [`The configuration file. ${SETUP_EXAMPLE_FILE} explains each key.`]),
     entry(EVENT_LOG_FILE, [
       'The event log, with one JSON object per line. It records observations, decisions and actions, and the reasons for not acting.',
     ]),

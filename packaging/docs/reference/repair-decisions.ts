@@ -9,7 +9,7 @@ import {
   type RepairStepKind,
 } from '../../../src/repair/facts.ts';
 import type { DecisionTableNodeState, StorageKind } from '../../../src/repair/rules/decision-table.ts';
-import { diagnose, getStorageKind } from '../../../src/repair/rules/diagnose.ts';
+import { diagnoseInstance, getStorageKind } from '../../../src/repair/rules/diagnose.ts';
 
 const HEAD = `# Repair decisions by disk template
 
@@ -112,7 +112,7 @@ function cell(template: KnownDiskTemplate, primary: Shown, secondary: Shown | un
       mirror: 'in-sync',
     },
   };
-  const diagnosis = diagnose(instance, {
+  const diagnosis = diagnoseInstance(instance, {
     primary: node('primary', primary),
     secondary: secondary && node('secondary', secondary),
     hasOtherNode: true,

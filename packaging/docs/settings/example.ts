@@ -1,6 +1,6 @@
 // Generates the commented example of the configuration file. As it is, it sets nothing.
 
-import { SETUP_FILE } from '../../../src/env/paths.ts';
+import { SETUP_YAML_FILE } from '../../../src/env/paths.ts';
 import { SCHEMA_FILE } from './json-schema.ts';
 import { ABOUT_DEVICES, describeDefault, describeForm, KEY_TREE, type KeyNode, PRECEDENCE } from './tree.ts';
 
@@ -32,7 +32,7 @@ const EXAMPLES: Readonly<Record<string, string | number | boolean>> = {
 };
 
 export function exampleFile(): string {
-  const usage = `All settings of ganeti-ha. Copy what you need to ${SETUP_FILE} on the Ganeti master, remove the # before each key, and run: gnt-ha setup`;
+  const usage = `All settings of ganeti-ha. Copy what you need to ${SETUP_YAML_FILE} on the Ganeti master, remove the # before each key, and run: gnt-ha setup`;
   const head = `# yaml-language-server: $schema=${SCHEMA_FILE}\n${comment(usage)}${comment(PRECEDENCE)}`;
   return [head, ...KEY_TREE.map((node) => formatNode(node, ''))].join('\n');
 }

@@ -1,12 +1,12 @@
 // Generates docs/reference/settings.md: the reference of the configuration file.
 
-import { SETUP_EXAMPLE_FILE, SETUP_FILE } from '../../../src/env/paths.ts';
+import { SETUP_EXAMPLE_FILE, SETUP_YAML_FILE } from '../../../src/env/paths.ts';
 import { SCHEMA_FILE } from './json-schema.ts';
 import { ABOUT_DEVICES, describeDefault, describeForm, KEY_TREE, type KeyNode, PRECEDENCE } from './tree.ts';
 
 const HEAD = `# Settings
 
-This page lists all keys of the [configuration file](../how-to/configure.md), \`${SETUP_FILE}\`. Dots stand for nesting in the YAML file. A default of "unchanged" means that setup keeps the current value if you omit the key.
+This page lists all keys of the [configuration file](../how-to/configure.md), \`${SETUP_YAML_FILE}\`. Dots stand for nesting in the YAML file. A default of "unchanged" means that setup keeps the current value if you omit the key.
 The package has a commented example, \`${SETUP_EXAMPLE_FILE}\`, and a JSON Schema for editors, \`${SCHEMA_FILE}\`.
 
 ${PRECEDENCE}

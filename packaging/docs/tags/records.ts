@@ -8,10 +8,10 @@ import {
 import { AUTOREPAIR_PREFIX } from '../../../src/repair/tags.ts';
 import { WAS_MASTER_CAPABLE_TAG } from '../../../src/setup/rules/remote.ts';
 import { formatReplacedDrbdCopyTag, KEEP_VOLUMES_TAG } from '../../../src/state/former-node-tags.ts';
-import { formatFinalTag } from '../../../src/state/incident-tags.ts';
+import { formatEndedIncidentTag } from '../../../src/state/incident-tags.ts';
 import {
+  FENCING_REHEARSAL_TAG,
   MAINTENANCE_TAG,
-  REHEARSAL_TAG,
   SHUTDOWN_TAG,
   WAS_DRAINED_TAG,
   WAS_STANDBY_TAG,
@@ -96,19 +96,19 @@ export const RECORDS: TagGroup = {
       'The node has reported a [fault](../how-to/hardware-faults.md), and ganeti-ha is handling it.',
     ),
     ours(
-      formatFinalTag('repairready', 'ID'),
+      formatEndedIncidentTag('repairready', 'ID'),
       NODE,
       DAEMON,
       'The fault has been handled. [`gnt-ha readmit`](../how-to/hardware-faults.md) removes the tag.',
     ),
     ours(
-      formatFinalTag('repairfailed', 'ID'),
+      formatEndedIncidentTag('repairfailed', 'ID'),
       NODE,
       DAEMON,
       'The fault could not be handled. `gnt-ha readmit` removes the tag.',
     ),
     ours(
-      formatFinalTag('repaircanceled', 'ID'),
+      formatEndedIncidentTag('repaircanceled', 'ID'),
       NODE,
       `${DAEMON}, \`gnt-ha incidents cancel\``,
       'The fault is ignored as long as the node reports it.',
@@ -175,7 +175,7 @@ export const RECORDS: TagGroup = {
       'The `--rolling` run with this ID has finished this node.',
     ),
     ours(
-      REHEARSAL_TAG,
+      FENCING_REHEARSAL_TAG,
       NODE,
       '`gnt-ha rehearse`',
       'The node is fenced for a [rehearsal](../how-to/fencing.md), so its mirrors are not replaced.',

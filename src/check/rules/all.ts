@@ -10,7 +10,11 @@ import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { formatRemedy } from '../../problems/remedy.ts';
-import { type CheckFunction, matchProblemCodes, PACEMAKER_UNAVAILABLE_CAUSE } from './check-function.ts';
+import {
+  type CheckFunction,
+  createProblemCodePredicate,
+  PACEMAKER_UNAVAILABLE_CAUSE,
+} from './check-function.ts';
 import { type CheckFacts, type CheckFactsOnMaster, listOnlineMembers } from './facts.ts';
 import { FAILOVER_CHECKS } from './failover.ts';
 import { FENCING_CHECKS } from './fencing.ts';
@@ -175,7 +179,7 @@ function selectUnreported(
     // Do not blame the fence devices if only one member is online: no node is left that could fence it.
     if (isLastMember && id === 'fencing-device') return false;
 
-    return !facts.problems.some(matchProblemCodes(...codes));
+    return !facts.problems.some(createProblemCodePredicate(...codes));
   });
   if (independent.length > 0) return independent;
 
@@ -207,7 +211,7 @@ function findBestProtection(
  * Summarizes a run of `gnt-ha check` for the cluster's health status: the problems to report, and for each
  * instance whether it would be restarted after its node fails.
  */
-export function summarizeCheckForHealth(
+export function summarizeCheckForHealthStatus(
   facts: CheckFactsOnMaster,
   report: CheckReport,
 ): Omit<LastClusterCheckResult, 'basis' | 'askedMs'> {

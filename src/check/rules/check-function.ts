@@ -16,12 +16,12 @@ import { critical, type Finding, mergeWorstFindings, unknown, warning } from './
 export type CheckFunction = (facts: CheckFacts) => Finding | undefined;
 
 /** Wraps a check that only the master can run. */
-export function checkOnMasterOnly(assess: (facts: CheckFactsOnMaster) => Finding): CheckFunction {
+export function defineMasterOnlyCheck(assess: (facts: CheckFactsOnMaster) => Finding): CheckFunction {
   return (facts) => (isOnMaster(facts) ? assess(facts) : undefined);
 }
 
 /** Wraps a check that needs Pacemaker's configuration, and reports `unknown` if that is unreadable. */
-export function checkWithPacemakerConfig(
+export function defineCheckThatNeedsCib(
   assess: (setup: PacemakerSetup) => Finding,
 ): (facts: CheckFacts) => Finding {
   return ({ setup }) => (setup === undefined ? CIB_UNREADABLE_FINDING : assess(setup));
@@ -83,7 +83,7 @@ export function mergeHealthProblemsToFinding(
 }
 
 /** Returns a predicate that matches problems with any of the reason codes. */
-export function matchProblemCodes(...codes: readonly ReasonCode[]): (problem: Problem) => boolean {
+export function createProblemCodePredicate(...codes: readonly ReasonCode[]): (problem: Problem) => boolean {
   return ({ code }) => codes.includes(code);
 }
 

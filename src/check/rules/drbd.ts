@@ -24,7 +24,7 @@ const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
 const RESTART = advise('Then restart each DRBD instance', 'gnt-instance reboot --type=full INSTANCE');
 
 /** Checks the fence-peer handler, the protocol and the split-brain policies of DRBD on all nodes. */
-export function assessDrbd({ master, snapshot }: CheckFactsOnMaster): Finding {
+export function assessDrbdConfiguration({ master, snapshot }: CheckFactsOnMaster): Finding {
   const { drbd, drbdRecords, readiness } = master;
   if (drbd === undefined) return GANETI_CONFIG_UNREADABLE_FINDING;
   if (!drbd.isEnabled) return ok('DRBD is not used');

@@ -1,10 +1,10 @@
 // The facts from which `gnt-ha check` evaluates its checks.
 
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { DrbdCibState } from '../../drbd/rules/ahead-records.ts';
+import type { DrbdCibState } from '../../drbd/rules/newer-data-records.ts';
 import type { Result } from '../../env/attempt.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
-import type { QueueProgress } from '../../ganeti/job-queue.ts';
+import type { JobQueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { NodeRequirements, UnmetRequirementsReport } from '../../ganeti/node-requirements.ts';
 import type { NodeVerifyReport } from '../../ganeti/noded.ts';
@@ -95,7 +95,7 @@ export interface MasterOnlyFacts {
    * daemon's periodic checks, whose test jobs would clutter the job list.
    */
   readonly trialJob: ValueOrUnknown<JobOutcome | undefined> | undefined;
-  readonly queue: ValueOrUnknown<QueueProgress>;
+  readonly queue: ValueOrUnknown<JobQueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
   readonly filter: ValueOrUnknown<RecoveryBlockingJobFilter | undefined>;
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
@@ -108,7 +108,7 @@ export interface MasterOnlyFacts {
 }
 
 /** The paths at which Pacemaker looks for the OCF resource agents of the master role. */
-export const MASTER_AGENT_PATHS = ['ganeti-master', 'ganeti-master-promotable'].map(
+export const MASTER_OCF_AGENT_PATHS = ['ganeti-master', 'ganeti-master-promotable'].map(
   (name) => `/usr/lib/ocf/resource.d/ganeti/${name}`,
 );
 

@@ -7,7 +7,7 @@ import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
-import { lacksFailoverPolicy, readPolicy } from '../../repair/rules/policy.ts';
+import { lacksFailoverPolicy, readRepairPolicyFromTags } from '../../repair/rules/policy.ts';
 import {
   createUnprotectedTagMatcher,
   type FailoverRisk,
@@ -18,9 +18,9 @@ import { CLUSTER_POLICY_SOURCE, UNPROTECTED_INSTANCE_TAG } from '../../repair/ta
 import { INSPECT_PACEMAKER_ADVICE, PING_LUXID_ADVICE } from './advice.ts';
 import {
   type CheckFunction,
-  checkOnMasterOnly,
+  createProblemCodePredicate,
+  defineMasterOnlyCheck,
   GANETI_CONFIG_UNREADABLE_FINDING,
-  matchProblemCodes,
   mergeHealthProblemsToFinding,
   reportPacemakerUnavailable,
   splitNodesByResponsiveness,
@@ -30,9 +30,9 @@ import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from
 import {
   assessMasterCandidate,
   type FailureHandlingPrediction,
+  predictInstanceRepairs,
   predictNodeFailureHandling,
   predictRecovery,
-  predictRepairs,
 } from './prediction.ts';
 
 /** The checks of what Pacemaker, the agents and the repair planner would do after a failure. */
@@ -40,16 +40,16 @@ export const FAILOVER_CHECKS: Readonly<Record<string, CheckFunction>> = {
   failover: withPredictions(assessFailover),
   offline: withPredictions(assessOffline),
   isolation: assessIsolation,
-  successor: checkOnMasterOnly(assessSuccessors),
-  instances: checkOnMasterOnly(assessInstances),
-  maintenance: checkOnMasterOnly(assessMaintenance),
-  simulations: checkOnMasterOnly(assessSimulations),
+  successor: defineMasterOnlyCheck(assessSuccessors),
+  instances: defineMasterOnlyCheck(assessInstances),
+  maintenance: defineMasterOnlyCheck(assessMaintenance),
+  simulations: defineMasterOnlyCheck(assessSimulations),
 };
 
 function withPredictions(
   assess: (predictions: readonly FailureHandlingPrediction[]) => Finding,
 ): CheckFunction {
-  return checkOnMasterOnly((facts) => {
+  return defineMasterOnlyCheck((facts) => {
     if (facts.snapshot.cluster.answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
     return assess(facts.schedules.map((failure) => predictNodeFailureHandling(facts, failure)));
   });
@@ -159,7 +159,7 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
   if (repairs.kind === 'unknown') return unknown(repairs.message, advise('See', 'gnt-ha status --all'));
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
 
-  const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
+  const lists = facts.schedules.map(({ failed: nodes }) => predictInstanceRepairs(facts, nodes));
   if (lists.includes(undefined)) return GANETI_CONFIG_UNREADABLE_FINDING;
 
   const all = lists.filter((list) => list !== undefined).flat();
@@ -175,7 +175,7 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
   }
 
   const isUntagged = lacksFailoverPolicy(
-    readPolicy(repairs.value.clusterTags, CLUSTER_POLICY_SOURCE, repairs.value.nowMs),
+    readRepairPolicyFromTags(repairs.value.clusterTags, CLUSTER_POLICY_SOURCE, repairs.value.nowMs),
   );
   return isUntagged
     ? ok(`no instance runs. A new one would not start on another node without: ${ALLOW_FAILOVER}`)
@@ -239,7 +239,7 @@ function describeUnprotected(
 function assessMaintenance(facts: CheckFacts): Finding {
   if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', PING_LUXID_ADVICE);
   return (
-    mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.nodeInMaintenance)) ??
+    mergeHealthProblemsToFinding(facts, createProblemCodePredicate(Reason.nodeInMaintenance)) ??
     ok('no node is in maintenance or in a rehearsal')
   );
 }

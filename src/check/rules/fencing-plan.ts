@@ -97,7 +97,7 @@ export function collectFencingFacts(
  *
  * @param failing The Pacemaker names of all nodes that fail together, none of which can fence another.
  */
-export function planFencing(
+export function predictNodeFencing(
   facts: FencingFacts,
   target: PacemakerNode,
   failing: readonly string[],

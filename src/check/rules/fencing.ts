@@ -16,8 +16,8 @@ import { advisePacemakerSetting, INSPECT_PACEMAKER_ADVICE } from './advice.ts';
 import {
   type CheckFunction,
   CIB_UNREADABLE_FINDING,
-  checkOnMasterOnly,
-  matchProblemCodes,
+  createProblemCodePredicate,
+  defineMasterOnlyCheck,
   mergeHealthProblemsToFinding,
   reportPacemakerUnavailable,
 } from './check-function.ts';
@@ -25,7 +25,7 @@ import { type CheckFacts, type CheckFactsOnMaster, listPacemakerNodes } from './
 import {
   collectFencingFacts,
   type FencingPlan,
-  planFencing,
+  predictNodeFencing,
   reportBannedFenceDevice,
 } from './fencing-plan.ts';
 import {
@@ -74,7 +74,7 @@ function assessFencingEnabled(facts: CheckFacts): Finding {
   if (isObserveOnly(snapshot.ssconf.clusterTags)) {
     const conflict = mergeHealthProblemsToFinding(
       facts,
-      matchProblemCodes(Reason.fencingOnInObserveMode),
+      createProblemCodePredicate(Reason.fencingOnInObserveMode),
       () => true,
     );
     return conflict ?? warning(NOT_ARMED, remedy);
@@ -113,11 +113,11 @@ interface PlannedFacts extends CheckFactsOnMaster {
  * left out: they cannot fail again, and a fence device that reports them as off is not faulty.
  */
 function withPlans(assess: (facts: PlannedFacts) => Finding): CheckFunction {
-  return checkOnMasterOnly((facts) =>
+  return defineMasterOnlyCheck((facts) =>
     withFencing(facts, (_, setup) => {
       const known = collectFencingFacts(facts, setup);
       const up = listPacemakerNodes(facts.snapshot).filter(({ online }) => online);
-      const plans = new Map(up.map((node) => [node.name, planFencing(known, node, [])]));
+      const plans = new Map(up.map((node) => [node.name, predictNodeFencing(known, node, [])]));
       return assess({ ...facts, setup, plans });
     }),
   );

@@ -1,7 +1,7 @@
 // The findings of `gnt-ha check`, and how several are joined into one.
 
 import { formatTruncatedList } from '../../env/format.ts';
-import type { Health } from '../../health/rules/health.ts';
+import type { HealthLevel } from '../../health/rules/health.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { RUN_SETUP_ADVICE } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
@@ -13,7 +13,7 @@ import type { CheckFacts } from './facts.ts';
  * - `warning`: the next failure would be handled late or incompletely.
  * - `unknown`: a fact that the check needs is missing.
  */
-export type CheckStatus = Health;
+export type CheckStatus = HealthLevel;
 
 /** The result of one check. */
 export interface Finding {

@@ -13,15 +13,15 @@ import type { FailoverReadinessReport } from '../node-hook.ts';
 import { INSPECT_PACEMAKER_ADVICE, PING_LUXID_ADVICE } from './advice.ts';
 import {
   type CheckFunction,
-  checkOnMasterOnly,
+  createProblemCodePredicate,
+  defineMasterOnlyCheck,
   formatNodeNames,
   GANETI_CONFIG_UNREADABLE_FINDING,
-  matchProblemCodes,
   mergeHealthProblemsToFinding,
   splitNodesByResponsiveness,
 } from './check-function.ts';
 import { assessDnsDependencies } from './dns.ts';
-import { assessDrbd } from './drbd.ts';
+import { assessDrbdConfiguration } from './drbd.ts';
 import type { CheckFacts, CheckFactsOnMaster, RecoveryBlockingJobFilter } from './facts.ts';
 import {
   critical,
@@ -36,15 +36,15 @@ import {
 
 /** The checks of whether Ganeti would run the jobs of a recovery. */
 export const GANETI_CHECKS: Readonly<Record<string, CheckFunction>> = {
-  'job-queue': checkOnMasterOnly(assessQueue),
-  'maintenance-daemon': checkOnMasterOnly(assessDaemon),
-  clocks: checkOnMasterOnly(assessClocks),
-  dns: checkOnMasterOnly(assessDnsDependencies),
+  'job-queue': defineMasterOnlyCheck(assessQueue),
+  'maintenance-daemon': defineMasterOnlyCheck(assessDaemon),
+  clocks: defineMasterOnlyCheck(assessClocks),
+  dns: defineMasterOnlyCheck(assessDnsDependencies),
   certificates: assessCertificates,
-  versions: checkOnMasterOnly(assessVersions),
-  drbd: checkOnMasterOnly(assessDrbd),
+  versions: defineMasterOnlyCheck(assessVersions),
+  drbd: defineMasterOnlyCheck(assessDrbdConfiguration),
   tags: assessTags,
-  notifications: checkOnMasterOnly(assessNotifications),
+  notifications: defineMasterOnlyCheck(assessNotifications),
 };
 
 /**
@@ -57,7 +57,11 @@ function assessQueue(facts: CheckFactsOnMaster): Finding {
   const { ganeti } = facts.snapshot;
   const { maxRunningJobs, trialJob, queue, filter } = facts.master;
 
-  const drained = mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.queueDrained), () => true);
+  const drained = mergeHealthProblemsToFinding(
+    facts,
+    createProblemCodePredicate(Reason.queueDrained),
+    () => true,
+  );
   if (drained !== undefined) return drained;
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, PING_LUXID_ADVICE);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', PING_LUXID_ADVICE);
@@ -129,7 +133,7 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
 function assessDaemon(facts: CheckFacts): Finding {
   const isSelected = (problem: Problem): boolean =>
     (createReasonCodeFilter('daemon', 'stops-repairs')(problem) || problem.code === Reason.repairsOff) &&
-    !matchProblemCodes(
+    !createProblemCodePredicate(
       Reason.monitorNotRunning,
       Reason.invalidRepairTag,
       Reason.notificationNotDelivered,
@@ -314,7 +318,10 @@ function assessTags(facts: CheckFacts): Finding {
 
   const problem = mergeWorstFindings([
     assessDrift(facts),
-    mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.invalidClusterTag, Reason.invalidRepairTag)),
+    mergeHealthProblemsToFinding(
+      facts,
+      createProblemCodePredicate(Reason.invalidClusterTag, Reason.invalidRepairTag),
+    ),
   ]);
   if (problem !== undefined) return problem;
 
@@ -350,7 +357,7 @@ function assessNotifications(facts: CheckFactsOnMaster): Finding {
     mergeWorstFindings([
       lacking !== '' && warning(`some receivers are missing on ${lacking}`, copy),
       noCron !== '' && warning(`cron does not run on ${noCron} to report a loss of quorum`, startCron),
-      mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.notificationNotDelivered)),
+      mergeHealthProblemsToFinding(facts, createProblemCodePredicate(Reason.notificationNotDelivered)),
       unresponsive,
     ]) ?? ok(`each node would notify ${formatTruncatedList(all)}`)
   );

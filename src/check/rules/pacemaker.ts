@@ -1,6 +1,6 @@
 // The checks of `gnt-ha check` that concern Pacemaker: resources, constraints, quorum and the master role.
 
-import { countTolerableFailures, listNodesThatMayBeOff } from '../../cluster/rules/quorum.ts';
+import { countTolerableFailures, listNodesUnderMaintenance } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
 import { doesPacemakerAgreeOnMaster, RUN_GNT_HA_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
@@ -15,8 +15,8 @@ import { advisePacemakerSetting, INSPECT_COROSYNC_ADVICE, RUN_SETUP_ADVICE } fro
 import {
   type CheckFunction,
   CIB_UNREADABLE_FINDING,
-  checkWithPacemakerConfig,
-  matchProblemCodes,
+  createProblemCodePredicate,
+  defineCheckThatNeedsCib,
   mergeHealthProblemsToFinding,
   reportPacemakerUnavailable,
 } from './check-function.ts';
@@ -26,11 +26,11 @@ import { assessCorosyncLinks } from './links.ts';
 
 /** The checks of whether Pacemaker is configured as documented, and would keep quorum. */
 export const PACEMAKER_CHECKS: Readonly<Record<string, CheckFunction>> = {
-  agents: (facts) => findUnmanaged(facts) ?? checkWithPacemakerConfig(assessAgents)(facts),
-  'clone-notify': checkWithPacemakerConfig(assessNotify),
-  timeouts: checkWithPacemakerConfig(assessTimeouts),
+  agents: (facts) => findUnmanaged(facts) ?? defineCheckThatNeedsCib(assessAgents)(facts),
+  'clone-notify': defineCheckThatNeedsCib(assessNotify),
+  timeouts: defineCheckThatNeedsCib(assessTimeouts),
   monitors: assessMonitors,
-  constraints: checkWithPacemakerConfig(assessConstraints),
+  constraints: defineCheckThatNeedsCib(assessConstraints),
   quorum: assessQuorum,
   'two-nodes': assessTwoNodes,
   detection: assessDetection,
@@ -121,7 +121,7 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
 }
 
 /** Matches the resource agent problems that the `monitors` check skips, because other checks report them. */
-const isCoveredElsewhere = matchProblemCodes(
+const isCoveredElsewhere = createProblemCodePredicate(
   Reason.simulated,
   Reason.internalError,
   Reason.masterDisputed,
@@ -176,7 +176,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   const { votes, snapshot } = facts;
   if (votes.kind === 'unknown') return unknown(votes.message, INSPECT_COROSYNC_ADVICE);
 
-  const off = listNodesThatMayBeOff(snapshot);
+  const off = listNodesUnderMaintenance(snapshot);
   const down = answer.value.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
     .map(({ name }) => name);
@@ -254,7 +254,7 @@ function assessMaster(facts: CheckFacts): Finding {
 
   const problem = mergeHealthProblemsToFinding(
     facts,
-    matchProblemCodes(Reason.masterDisputed, Reason.noMaster),
+    createProblemCodePredicate(Reason.masterDisputed, Reason.noMaster),
     () => true,
   );
   if (problem !== undefined) return problem;
@@ -278,7 +278,7 @@ function assessPause(facts: CheckFacts): Finding {
   }
 
   return (
-    mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.paused), () => true) ??
+    mergeHealthProblemsToFinding(facts, createProblemCodePredicate(Reason.paused), () => true) ??
     ok('no pause, no maintenance mode')
   );
 }

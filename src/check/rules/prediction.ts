@@ -2,8 +2,8 @@
 // start.
 
 import { checkForNewerMaster } from '../../cluster/rules/newer-master.ts';
-import { findNode, ganetiNameOf, withAssumedState } from '../../cluster/rules/node.ts';
-import { keepsQuorumWithout, listNodesThatMayBeOff } from '../../cluster/rules/quorum.ts';
+import { copyNodeWithSimulatedState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
+import { keepsQuorumWithout, listNodesUnderMaintenance } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { describeSuccessorObstacles, findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import {
@@ -22,9 +22,9 @@ import {
   finalizeNoVotingDecision,
   type NoVotingDecision,
 } from '../../master/rules/no-voting.ts';
-import { buildOfflineDecisionFacts, decideOffline } from '../../nodes/rules/offline.ts';
+import { buildMarkOfflineFacts, decideWhetherToMarkOffline } from '../../nodes/rules/offline.ts';
 import type { SchedulerPrediction } from '../../pacemaker/scheduler.ts';
-import { withConditions } from '../../permissions/rules/context.ts';
+import { addForbiddingConditions } from '../../permissions/rules/context.ts';
 import { isForbiddenByObserveMode } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import { createReasonCodeFilter } from '../../problems/reasons.ts';
@@ -36,18 +36,18 @@ import {
 } from '../../repair/rules/prediction.ts';
 import { adviseOnUnresponsiveNodes } from './advice.ts';
 import {
+  createProblemCodePredicate,
   GANETI_CONFIG_UNREADABLE_FINDING,
-  matchProblemCodes,
   splitNodesByResponsiveness,
 } from './check-function.ts';
 import {
   type CheckFacts,
   type CheckFactsOnMaster,
-  MASTER_AGENT_PATHS,
+  MASTER_OCF_AGENT_PATHS,
   type MasterOnlyFacts,
   type SimulatedFailure,
 } from './facts.ts';
-import { collectFencingFacts, planFencing } from './fencing-plan.ts';
+import { collectFencingFacts, predictNodeFencing } from './fencing-plan.ts';
 import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 
 /** The predicted handling of a failure, up to marking the nodes offline. All node names are Ganeti's. */
@@ -87,7 +87,7 @@ export function predictNodeFailureHandling(
   }
 
   const { snapshot, votes } = facts;
-  const gone = [...failed, ...listNodesThatMayBeOff(snapshot)];
+  const gone = [...failed, ...listNodesUnderMaintenance(snapshot)];
   if (votes.kind === 'ok' && !keepsQuorumWithout(votes.value, snapshot.cluster, gone)) {
     const problem = critical(
       `without ${failed.join(', ')} there is no quorum`,
@@ -128,8 +128,8 @@ function predictOffline(
   fenced: readonly NodeFencingPrediction[],
   master: string | null,
 ): readonly NodePrediction[] {
-  const decisions = decideOffline({
-    ...buildOfflineDecisionFacts(after, after.cluster.states),
+  const decisions = decideWhetherToMarkOffline({
+    ...buildMarkOfflineFacts(after, after.cluster.states),
     master: master ?? undefined,
   });
 
@@ -176,7 +176,7 @@ function predictFencing(
 
   const { state, pacemaker: target } = findNode(cluster, node);
   if (target?.online !== true || target.pending || state !== 'member') {
-    const toFinding = listNodesThatMayBeOff(snapshot).includes(node) ? warning : critical;
+    const toFinding = listNodesUnderMaintenance(snapshot).includes(node) ? warning : critical;
     const text = `Pacemaker does not run on ${node}, so it would not notice a failure there`;
     return unfenced(toFinding(text, advise('See', `gnt-ha why ${node}`)));
   }
@@ -195,7 +195,7 @@ function predictFencing(
   const failing = failed
     .map((name) => findNode(cluster, name).pacemaker?.name)
     .filter((name) => name !== undefined);
-  const plan = planFencing(collectFencingFacts(facts, setup), target, failing);
+  const plan = predictNodeFencing(collectFencingFacts(facts, setup), target, failing);
   const worst = mergeWorstFindings([plan.deviceProblem, plan.answerProblem]);
   if (worst !== undefined && worst.status !== 'warning') {
     const verb = worst.status === 'critical' ? 'would' : 'may';
@@ -216,10 +216,14 @@ function assumeFailed(snapshot: NodesSnapshot, failed: readonly NodeFencingPredi
     const isConfirmed =
       problem === undefined && isForbiddenByObserveMode(snapshot.ssconf.clusterTags, 'fence');
     if (fencedBy.length > 0 || isConfirmed) {
-      return withAssumedState(state, 'fenced', `${node} would be fenced`);
+      return copyNodeWithSimulatedState(state, 'fenced', `${node} would be fenced`);
     }
 
-    return withAssumedState(state, problem === undefined ? 'lost' : 'unknown', `${node} would be lost`);
+    return copyNodeWithSimulatedState(
+      state,
+      problem === undefined ? 'lost' : 'unknown',
+      `${node} would be lost`,
+    );
   });
 
   return { ...snapshot, cluster: { ...snapshot.cluster, states } };
@@ -341,7 +345,7 @@ export function assessMasterCandidate(
 
   const { obstacles, missing, serial } = answer.value;
   const lacking = missing.filter(
-    (path) => MASTER_AGENT_PATHS.includes(path) || needs.ofMaster.includes(path),
+    (path) => MASTER_OCF_AGENT_PATHS.includes(path) || needs.ofMaster.includes(path),
   );
   const [obstacle] = [...obstacles, ...lacking.map((path) => `has no ${path}`)];
   if (obstacle !== undefined) {
@@ -412,7 +416,7 @@ function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | 
 }
 
 /**
- * The cached results of `predictRepairs`, for each run of the check and each simulated failure. Three callers
+ * The cached results of `predictInstanceRepairs`, for each run of the check and each simulated failure. Three callers
  * need the same results, and computing them once for 32 nodes takes 0.5 s.
  */
 const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstanceFailoverPrediction[]>>();
@@ -421,19 +425,19 @@ const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstanceFa
  * Predicts the repairs of the instances once the failed nodes are offline. Returns undefined if facts are
  * missing.
  */
-export function predictRepairs(
+export function predictInstanceRepairs(
   { problems, master }: CheckFactsOnMaster,
   failed: readonly string[],
 ): readonly InstanceFailoverPrediction[] | undefined {
   const { repairs, readiness, needs } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
 
-  const isOff = problems.some(matchProblemCodes(Reason.repairsOff));
+  const isOff = problems.some(createProblemCodePredicate(Reason.repairsOff));
   const key = [isOff, ...failed].join();
   const cached = repairCache.get(master) ?? new Map();
   if (cached.has(key)) return cached.get(key);
 
-  const situation = withConditions(repairs.value.situation, {
+  const situation = addForbiddingConditions(repairs.value.situation, {
     'repairs-off': isOff && 'repairs are switched off',
   });
   const answers = new Map(splitNodesByResponsiveness(readiness).known.map((answer) => [answer.node, answer]));
@@ -462,7 +466,7 @@ export function predictRecovery(facts: CheckFactsOnMaster, failure: SimulatedFai
     risk ?? (facts.problems.some(createReasonCodeFilter('stops-repairs')) ? 'repairs-stopped' : undefined);
   const isAccepted = repairs.kind === 'ok' ? createUnprotectedTagMatcher(repairs.value) : () => false;
 
-  const instances = predictRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
+  const instances = predictInstanceRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const { instance, from } = prediction;
     if (prediction.kind === 'stays-down') {
       const protection = isAccepted(prediction) ? 'accepted' : prediction.risk;

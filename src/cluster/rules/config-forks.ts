@@ -28,7 +28,10 @@ export function isMasterMissingFromCandidates({ masterNode, masterCandidates }: 
  * Whether a node has yielded to one of `masters`. It announces that in a Pacemaker node attribute, once it
  * runs neither guests nor master daemons.
  */
-export function hasGivenWayToMaster({ pacemaker }: ClusterNode, ...masters: readonly string[]): boolean {
+export function hasAcceptedMasterAndRunsNoGuests(
+  { pacemaker }: ClusterNode,
+  ...masters: readonly string[]
+): boolean {
   return masters.some((master) => pacemaker?.attributes[YIELDED_TO_MASTER_ATTRIBUTE] === master);
 }
 
@@ -52,7 +55,7 @@ export function mayRunGuestsOfOtherMaster(
   const isMember = node.state === 'member';
   const isOffline = ssconf.offlineNodes.includes(node.node);
   const wasFenced = node.state === 'fenced' || (isOffline && isUnchangedSinceFencing(node, changedMs));
-  const isKnownEmpty = isMember ? hasGivenWayToMaster(node, ...ssconf.nodeList) : wasFenced;
+  const isKnownEmpty = isMember ? hasAcceptedMasterAndRunsNoGuests(node, ...ssconf.nodeList) : wasFenced;
 
   if (isKnownEmpty) {
     return false;
@@ -118,7 +121,7 @@ export function listConfigForkProblems(
 
   return forked.map((rival) => {
     const isDecided =
-      isMasterWorking || hasGivenWayToMaster(findNode(cluster, rival.node), ssconf.masterNode);
+      isMasterWorking || hasAcceptedMasterAndRunsNoGuests(findNode(cluster, rival.node), ssconf.masterNode);
     return isDecided
       ? describeConfigFork(rival.node, ssconf.masterNode)
       : describeUndecidedFork(rival, ssconf);

@@ -2,7 +2,7 @@
 
 import { formatTime } from '../../env/format.ts';
 import type { NodeStateEvidence } from '../../state/event-log.ts';
-import { findNodeObservations, type RememberedFencing } from './fencing-proof.ts';
+import { findFencingHistoryOfNode, type LocallyRecordedFenceEvent } from './fencing-proof.ts';
 import {
   type CrmMonNode,
   collectNodeFacts,
@@ -42,7 +42,7 @@ function collectNodeEvidence(node: string, input: EvidenceInput): readonly NodeS
     evidence.push({ source, what: fact, atMs });
   };
 
-  const fencedMs = findNodeObservations(input.observations, name)?.rejoinedAfterFencingMs;
+  const fencedMs = findFencingHistoryOfNode(input.observations, name)?.rejoinedAfterFencingMs;
   if (fencedMs !== undefined && Math.abs(nowMs - fencedMs) < REJOIN_EVIDENCE_MS) {
     addFact('own-memory', 'this host knows of a fencing, and the node has rejoined since', fencedMs);
   }
@@ -68,7 +68,7 @@ function collectNodeEvidence(node: string, input: EvidenceInput): readonly NodeS
   return evidence.sort((first, second) => first.atMs - second.atMs);
 }
 
-function listKnownEvents({ fencing }: NodeFacts): readonly RememberedFencing[] {
+function listKnownEvents({ fencing }: NodeFacts): readonly LocallyRecordedFenceEvent[] {
   return fencing.kind === 'none' ? [] : fencing.events;
 }
 
@@ -108,7 +108,7 @@ function describeKnownEvent({
   doubt,
   goneSince,
   answeredMs,
-}: RememberedFencing): string {
+}: LocallyRecordedFenceEvent): string {
   let text = wasObserved
     ? `this host observed the fencing (${action})`
     : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}`;

@@ -17,7 +17,7 @@ import {
  * without comparing the clocks of different hosts. Each host stores its own observations as JSON, so a new
  * master needs nothing from the old one.
  */
-export interface FencingObservations {
+export interface LocalFencingHistory {
   readonly version: 1;
   /** When this host last read the fencing history, in milliseconds, by its own clock. */
   readonly atMs: number;
@@ -26,16 +26,16 @@ export interface FencingObservations {
   /** Corosync's ring sequence number at `atMs`. */
   readonly ring?: number;
   /** The observations of each node, by its name in Pacemaker. */
-  readonly nodes: Readonly<Record<string, NodeObservations>>;
+  readonly nodes: Readonly<Record<string, NodeFencingHistory>>;
 }
 
-interface NodeObservations {
+interface NodeFencingHistory {
   /** Whether the node was a member at `atMs`. */
   readonly member: boolean;
   /** The IDs of the fencing events from before the node last joined the cluster, oldest first. */
   readonly olderEvents: readonly string[];
   /** The successful fencings (off or reboot) of the node that are not listed in `olderEvents`. */
-  readonly events: readonly RememberedFencing[];
+  readonly events: readonly LocallyRecordedFenceEvent[];
   /** When this host first saw the last fencing after which the node rejoined. */
   readonly rejoinedAfterFencingMs?: number;
   /** Whether sbd was watching the node. The field is set only if Pacemaker relies on a watchdog. */
@@ -49,7 +49,7 @@ interface NodeObservations {
 export const POWER_CYCLE_ACTION = 'power cycle';
 
 /** A successful fencing, as this host remembers it. */
-export interface RememberedFencing extends Pick<FenceEvent, 'id' | 'action'> {
+export interface LocallyRecordedFenceEvent extends Pick<FenceEvent, 'id' | 'action'> {
   readonly firstSeenMs: number;
   /** When the fencing ended, by the fencer's clock. For display only; unset unless before `firstSeenMs`. */
   readonly completedMs?: number;
@@ -67,10 +67,10 @@ export interface RememberedFencing extends Pick<FenceEvent, 'id' | 'action'> {
 }
 
 /** Returns the observations of one node by its name in Pacemaker, or undefined if there are none. */
-export function findNodeObservations(
-  observations: FencingObservations | undefined,
+export function findFencingHistoryOfNode(
+  observations: LocalFencingHistory | undefined,
   name: string,
-): NodeObservations | undefined {
+): NodeFencingHistory | undefined {
   // Use `Object.hasOwn`, so that a node named `constructor` does not match the inherited property.
   if (observations === undefined || !Object.hasOwn(observations.nodes, name)) return undefined;
   return observations.nodes[name];
@@ -112,20 +112,28 @@ export interface FenceEventSummary
 /** Whether the observations of this host prove that a node was fenced after it was last a member. */
 export type FencingEvidence =
   | { readonly kind: 'none' }
-  | { readonly kind: 'proof'; readonly events: readonly RememberedFencing[]; readonly text: string }
+  | { readonly kind: 'proof'; readonly events: readonly LocallyRecordedFenceEvent[]; readonly text: string }
   /** The node answered over the network after its fencing. */
-  | { readonly kind: 'contradicted'; readonly events: readonly RememberedFencing[]; readonly text: string }
-  | { readonly kind: 'not-observed'; readonly events: readonly RememberedFencing[]; readonly text: string };
+  | {
+      readonly kind: 'contradicted';
+      readonly events: readonly LocallyRecordedFenceEvent[];
+      readonly text: string;
+    }
+  | {
+      readonly kind: 'not-observed';
+      readonly events: readonly LocallyRecordedFenceEvent[];
+      readonly text: string;
+    };
 
 /**
  * Returns what this host's observations prove about the fencing of a node. The result does not say whether
  * the node is a member again, so callers must check the membership first, as `determineNodeState` does.
  */
 export function findFencingEvidence(
-  observations: FencingObservations | undefined,
+  observations: LocalFencingHistory | undefined,
   pacemakerName: string,
 ): FencingEvidence {
-  const events = findNodeObservations(observations, pacemakerName)?.events ?? [];
+  const events = findFencingHistoryOfNode(observations, pacemakerName)?.events ?? [];
 
   const proofs = events.filter(({ wasObserved, answeredMs }) => wasObserved && answeredMs === undefined);
   const [proof] = proofs;
@@ -153,7 +161,7 @@ export function findFencingEvidence(
 }
 
 /** Describes a fencing, with the same time as in `gnt-ha report` even if this host saw the event late. */
-function describeEvent({ action, firstSeenMs, completedMs }: RememberedFencing): string {
+function describeEvent({ action, firstSeenMs, completedMs }: LocallyRecordedFenceEvent): string {
   const time = formatTime(completedMs ?? firstSeenMs);
   return action === 'off' ? `fenced at ${time}` : `fenced by a ${action} at ${time}`;
 }
@@ -186,8 +194,8 @@ const OLD_EVENT_MS = 300_000;
  * fencing has stopped the node's instances.
  */
 function findUnobservedInterval(
-  previous: FencingObservations | undefined,
-  memory: NodeObservations | undefined,
+  previous: LocalFencingHistory | undefined,
+  memory: NodeFencingHistory | undefined,
   ring: number | undefined,
   nowMs: number,
 ): string | undefined {
@@ -214,7 +222,7 @@ function findUnobservedInterval(
  * Scenario: `a-node-that-returns-during-its-fencing-needs-a-second-one`.
  */
 function findPossibleRejoin(
-  previous: FencingObservations | undefined,
+  previous: LocalFencingHistory | undefined,
   ring: number | undefined,
 ): string | undefined {
   return countRingChanges(previous?.ring, ring) === 0
@@ -229,7 +237,7 @@ function findPossibleRejoin(
  */
 function findAgeDoubt(
   event: FenceEventSummary,
-  previous: FencingObservations | undefined,
+  previous: LocalFencingHistory | undefined,
   nowMs: number,
 ): string | undefined {
   if (event.completedMs === undefined) return 'its time is not known';
@@ -270,11 +278,11 @@ const MAX_OLDER_EVENTS = 600;
  * healthy cluster: after a gap in the observations, a fencing may not be accepted as proof that a node is
  * off.
  */
-export function updateFencingObservations(
-  previous: FencingObservations | undefined,
+export function addSnapshotToFencingHistory(
+  previous: LocalFencingHistory | undefined,
   snapshot: FencingSnapshot,
   nowMs: number,
-): FencingObservations {
+): LocalFencingHistory {
   if (!snapshot.fenceHistoryKnown) return updateWithoutHistory(previous, snapshot, nowMs);
 
   const seenNames = snapshot.nodes.map(({ name }) => name).filter((name) => name !== '');
@@ -305,10 +313,10 @@ function determinePresence(name: string, snapshot: FencingSnapshot): Presence {
  * all membership changes since the history was last read.
  */
 function updateWithoutHistory(
-  previous: FencingObservations | undefined,
+  previous: LocalFencingHistory | undefined,
   snapshot: FencingSnapshot,
   nowMs: number,
-): FencingObservations {
+): LocalFencingHistory {
   if (previous === undefined) return { version: 1, atMs: nowMs, startedMs: nowMs, nodes: {} };
 
   const nodes = Object.entries(previous.nodes).map(([name, memory]) => {
@@ -321,11 +329,11 @@ function updateWithoutHistory(
 /** Returns the observations of one node after a snapshot that includes the fencing history. */
 function updateNode(
   name: string,
-  previous: FencingObservations | undefined,
+  previous: LocalFencingHistory | undefined,
   snapshot: FencingSnapshot,
   nowMs: number,
-): NodeObservations {
-  const memory = findNodeObservations(previous, name);
+): NodeFencingHistory {
+  const memory = findFencingHistoryOfNode(previous, name);
   const presence = determinePresence(name, snapshot);
   const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
 
@@ -378,7 +386,7 @@ function updateNode(
  * - If the node is absent, notes that in each event.
  * - If it has rejoined, moves the events to `olderEvents`, where they no longer prove that it is off.
  */
-function updateEvents(memory: NodeObservations, presence: Presence, nowMs: number): NodeObservations {
+function updateEvents(memory: NodeFencingHistory, presence: Presence, nowMs: number): NodeFencingHistory {
   switch (presence) {
     case 'unclear':
       return memory;
@@ -386,7 +394,7 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
       return { ...memory, events: memory.events.map((event) => ({ ...event, goneSince: true })) };
     case 'member': {
       // The age is an absolute value, so that a clock that was set back cannot keep an old event valid.
-      const isOld = (event: RememberedFencing): boolean =>
+      const isOld = (event: LocallyRecordedFenceEvent): boolean =>
         event.goneSince || Math.abs(nowMs - event.firstSeenMs) >= REJOINED_AFTER_MS;
       const oldIds = memory.events.filter(isOld).map(({ id }) => id);
       const lastFencingMs = memory.events.findLast(isOld)?.firstSeenMs;
@@ -401,7 +409,11 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
   }
 }
 
-function toKnownEvent(event: FenceEventSummary, doubt: string | undefined, nowMs: number): RememberedFencing {
+function toKnownEvent(
+  event: FenceEventSummary,
+  doubt: string | undefined,
+  nowMs: number,
+): LocallyRecordedFenceEvent {
   const { completedMs = nowMs } = event;
   const hasEndedEarlier = completedMs >= 0 && completedMs < nowMs;
   const isPowerCycle = parseFencingRequester(event.client ?? '') === 'powercycle';
@@ -418,11 +430,11 @@ function toKnownEvent(event: FenceEventSummary, doubt: string | undefined, nowMs
 }
 
 /** Marks a fencing event as untrusted, if `doubt` gives a reason. An earlier reason is not replaced. */
-function withDoubt(event: RememberedFencing, doubt: string | undefined): RememberedFencing {
+function withDoubt(event: LocallyRecordedFenceEvent, doubt: string | undefined): LocallyRecordedFenceEvent {
   return doubt === undefined || !event.wasObserved ? event : { ...event, wasObserved: false, doubt };
 }
 
-function withoutDoubt({ doubt: _resolved, ...event }: RememberedFencing): RememberedFencing {
+function withoutDoubt({ doubt: _resolved, ...event }: LocallyRecordedFenceEvent): LocallyRecordedFenceEvent {
   return { ...event, wasObserved: true };
 }
 
@@ -444,10 +456,10 @@ function isSuccessfulFencing(event: FenceEventSummary, name: string): boolean {
  * @returns The same object if nothing changed.
  */
 export function markNodesAliveAfterFencing(
-  memory: FencingObservations,
+  memory: LocalFencingHistory,
   names: readonly string[],
   askedMs: number,
-): FencingObservations {
+): LocalFencingHistory {
   let isMarked = false;
 
   const nodes = Object.entries(memory.nodes).map(([name, node]) => {

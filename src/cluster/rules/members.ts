@@ -4,9 +4,11 @@ import { SHUTTING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { ClusterNode } from './node.ts';
 
 /** Whether the node is a member, and not joining, leaving, in standby, in maintenance or due for fencing. */
-export function isHealthy(node: ClusterNode): boolean {
+export function isNodeHealthyMember(node: ClusterNode): boolean {
   const { standby, maintenance, unclean } = node.pacemaker ?? {};
-  return isFullyJoinedMember(node) && isStayingInCluster(node) && !(standby || maintenance || unclean);
+  return (
+    isFullyJoinedMember(node) && isMemberAndNotShuttingDown(node) && !(standby || maintenance || unclean)
+  );
 }
 
 /** Whether the node is a member and has finished joining. */
@@ -15,17 +17,17 @@ export function isFullyJoinedMember({ state, pacemaker }: ClusterNode): boolean 
 }
 
 /** Whether the node is a member that has not begun to shut down. */
-export function isStayingInCluster(node: ClusterNode | undefined): boolean {
-  return node?.state === 'member' && !isGoingDown(node) && node.pacemaker?.shutdown !== true;
+export function isMemberAndNotShuttingDown(node: ClusterNode | undefined): boolean {
+  return node?.state === 'member' && !isRebootingOrPoweringOff(node) && node.pacemaker?.shutdown !== true;
 }
 
 /** Whether the node has begun to reboot or power off. Its guests still run, but it must get no new ones. */
-export function isGoingDown(node: ClusterNode | undefined): boolean {
+export function isRebootingOrPoweringOff(node: ClusterNode | undefined): boolean {
   return node?.pacemaker?.attributes[SHUTTING_DOWN_ATTRIBUTE] !== undefined;
 }
 
 /** This host's record of when each node became healthy. It is stored as JSON and lost at a reboot. */
-export interface HealthySinceRecord {
+export interface NodeHealthySinceTimes {
   /** When this host last observed the cluster, in milliseconds, by its own clock. */
   readonly atMs: number;
   /** Corosync's ring sequence number at `atMs`. */
@@ -45,23 +47,29 @@ const MAX_UNOBSERVED_MS = 180_000;
  * resets the times of all nodes, because it does not show which node was away. A clock that was set back
  * resets them too.
  */
-export function updateHealthySince(
-  previous: HealthySinceRecord | undefined,
+export function updateNodeHealthySinceTimes(
+  previous: NodeHealthySinceTimes | undefined,
   healthy: readonly string[],
   ring: number | undefined,
   nowMs: number,
-): HealthySinceRecord {
+): NodeHealthySinceTimes {
   const elapsedMs = nowMs - (previous?.atMs ?? 0);
   const isSameRing = ring !== undefined && previous?.ring === ring;
   const isRecent = elapsedMs >= 0 && elapsedMs <= MAX_UNOBSERVED_MS;
   const continued = isSameRing && isRecent ? previous : undefined;
 
-  const nodes = healthy.map((node) => [node, Math.min(findHealthySinceMs(continued, node) ?? nowMs, nowMs)]);
+  const nodes = healthy.map((node) => [
+    node,
+    Math.min(findNodeHealthySinceMs(continued, node) ?? nowMs, nowMs),
+  ]);
   return { atMs: nowMs, ring, nodes: Object.fromEntries(nodes) };
 }
 
 /** Returns since when a node has been healthy, or undefined if it is not healthy. */
-export function findHealthySinceMs(record: HealthySinceRecord | undefined, node: string): number | undefined {
+export function findNodeHealthySinceMs(
+  record: NodeHealthySinceTimes | undefined,
+  node: string,
+): number | undefined {
   // Use `Object.hasOwn`, so that a node named `constructor` does not match the inherited property.
   return record !== undefined && Object.hasOwn(record.nodes, node) ? record.nodes[node] : undefined;
 }

@@ -1,8 +1,8 @@
 // Decides from the answers of the master candidates whether another node has become master. The permissions
 // table calls this condition `newer-master`.
 
-import type { ConditionFindings } from '../../permissions/rules/context.ts';
-import { type ConfigSerialPoll, checkPeerAgreement } from './votes.ts';
+import type { ForbiddingConditionResults } from '../../permissions/rules/context.ts';
+import { checkPeersAgreeOnMaster, type OwnAndPeerConfigSerials } from './votes.ts';
 
 /**
  * Checks whether another node has replaced `master`. `peers` is undefined if the candidates were not asked.
@@ -15,12 +15,12 @@ import { type ConfigSerialPoll, checkPeerAgreement } from './votes.ts';
  */
 export function checkForNewerMaster(
   master: string,
-  peers: ConfigSerialPoll | undefined,
+  peers: OwnAndPeerConfigSerials | undefined,
   needs: 'any-claim' | 'proof' = 'any-claim',
-): ConditionFindings<'newer-master'> {
+): ForbiddingConditionResults<'newer-master'> {
   if (peers === undefined) return { 'newer-master': undefined };
 
-  const { newer, isReplaced } = checkPeerAgreement({ me: master, ssconfMaster: master, ...peers });
+  const { newer, isReplaced } = checkPeersAgreeOnMaster({ me: master, ssconfMaster: master, ...peers });
   if (needs === 'proof') return { 'newer-master': isReplaced && 'another node is the master' };
 
   const [claim] = newer;

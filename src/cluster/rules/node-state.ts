@@ -7,8 +7,8 @@ import { FENCING_DELAY_REASON_TEXTS } from '../../pacemaker/fencing-delays.ts';
 import {
   type FenceEventSummary,
   type FencingEvidence,
-  type FencingObservations,
   findFencingEvidence,
+  type LocalFencingHistory,
   POWER_CYCLE_ACTION,
 } from './fencing-proof.ts';
 
@@ -17,12 +17,12 @@ export type NodeStateName = 'member' | 'left' | 'fenced' | 'lost' | 'unknown';
 
 /** Why a node has this state: `rule` for programs, `text` for people. */
 interface StateReason {
-  readonly rule: NodeStateReasonName;
+  readonly rule: NodeStateReasonId;
   readonly text: string;
 }
 
 /** The machine-readable name of a reason for a node's state. */
-export type NodeStateReasonName =
+export type NodeStateReasonId =
   | 'no-cluster-state'
   | 'not-mapped'
   | 'ambiguous-name'
@@ -102,13 +102,16 @@ type ClusterOptions = Pick<
 >;
 
 /** The cluster-wide facts on which the state of a node depends. */
-export type ClusterFacts = Result<ClusterOptions, { readonly kind: 'unavailable'; readonly message: string }>;
+export type ClusterWideNodeStateFacts = Result<
+  ClusterOptions,
+  { readonly kind: 'unavailable'; readonly message: string }
+>;
 
 /**
  * Determines the state of one node. If facts are missing or contradict each other, the state is `unknown`,
  * and nothing is done to the node.
  */
-export function determineNodeState(facts: NodeFacts, answer: ClusterFacts): ObservedNodeState {
+export function determineNodeState(facts: NodeFacts, answer: ClusterWideNodeStateFacts): ObservedNodeState {
   const { node, mapping, seen } = facts;
   if (answer.kind === 'unavailable') return unknownState(node, 'no-cluster-state', answer.message);
   const cluster = answer.value;
@@ -313,7 +316,7 @@ type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down
 /** Whether any of the given reasons is among the reasons for the node's state. */
 export function hasNodeStateReason(
   { reasons }: ObservedNodeState,
-  ...rules: readonly Exclude<NodeStateReasonName, FlagRule>[]
+  ...rules: readonly Exclude<NodeStateReasonId, FlagRule>[]
 ): boolean {
   return reasons.some(({ rule }) => rules.some((wanted) => wanted === rule));
 }
@@ -338,7 +341,7 @@ export function isGoneWithoutFencingProof(observed: ObservedNodeState): boolean 
   );
 }
 
-function unknownState(node: string, rule: NodeStateReasonName, text: string): ObservedNodeState {
+function unknownState(node: string, rule: NodeStateReasonId, text: string): ObservedNodeState {
   return { node, state: 'unknown', reasons: [{ rule, text }] };
 }
 
@@ -360,7 +363,7 @@ export interface NodeStateInput {
   /** Pacemaker's names of the members in Corosync; undefined if Corosync was not asked or did not answer. */
   readonly corosyncMembers: readonly string[] | undefined;
   /** This host's fencing observations, already updated with the snapshot in `cluster`. */
-  readonly observations: FencingObservations | undefined;
+  readonly observations: LocalFencingHistory | undefined;
   /** Pacemaker names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced: readonly string[];
   /** Pacemaker names of the nodes whose watchdog is known not to work. */

@@ -63,7 +63,11 @@ export function ganetiNameOf({ states }: Nodes, name: string | undefined): strin
 }
 
 /** Returns a copy of the node with a hypothetical state, for predicting what its failure would cause. */
-export function withAssumedState(node: ClusterNode, state: NodeStateName, text: string): ClusterNode {
+export function copyNodeWithSimulatedState(
+  node: ClusterNode,
+  state: NodeStateName,
+  text: string,
+): ClusterNode {
   return {
     ...node,
     state,

@@ -1,19 +1,19 @@
 // Checks the stored observations of fencings before they are used.
 
 import { parseJson } from '../../ganeti/json.ts';
-import type { FencingObservations } from './fencing-proof.ts';
+import type { LocalFencingHistory } from './fencing-proof.ts';
 import { isLastKnownWatchdogState } from './watchdog-proof.ts';
 
 /**
- * Parses the JSON of `FencingObservations`. Returns undefined for invalid text or another version. Discarding
+ * Parses the JSON of `LocalFencingHistory`. Returns undefined for invalid text or another version. Discarding
  * the observations is safe: at worst, a fenced node is not recognized as fenced.
  */
-export function parseFencingObservations(text: string): FencingObservations | undefined {
+export function parseLocalFencingHistory(text: string): LocalFencingHistory | undefined {
   const value = parseJson(text);
   return isObservations(value) ? value : undefined;
 }
 
-function isObservations(value: unknown): value is FencingObservations {
+function isObservations(value: unknown): value is LocalFencingHistory {
   return (
     isRecord(value) &&
     value.version === 1 &&

@@ -44,7 +44,7 @@ export interface NodePassSettings {
 /** Reads the settings for marking nodes offline and readmitting them from the cluster tags. */
 export function resolveNodePassSettings(tags: readonly string[], nodeCount: number): NodePassSettings {
   return {
-    evidence: readStateRequiredForOffline(tags),
+    evidence: readNodeStateNeededToMarkOffline(tags),
     limit: parseLimit(readSetting(tags, 'nodes.max-offline', nodeCount)),
     cooldownMs: 1000 * readSetting(tags, 'nodes.cooldown'),
     usePoweroff: !isForbiddenByObserveMode(tags, 'power-job') && readSetting(tags, 'nodes.use-poweroff'),
@@ -54,7 +54,7 @@ export function resolveNodePassSettings(tags: readonly string[], nodeCount: numb
 }
 
 /** Returns the state that a failed node must have before it is marked offline: `fenced`, or merely `lost`. */
-export function readStateRequiredForOffline(tags: readonly string[]): 'fenced' | 'lost' {
+export function readNodeStateNeededToMarkOffline(tags: readonly string[]): 'fenced' | 'lost' {
   return isObserveOnly(tags) ? 'fenced' : readSetting(tags, 'evidence');
 }
 

@@ -6,7 +6,7 @@ import { isObserveOnly, OBSERVE_ONLY_TAG } from '../../permissions/rules/observe
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
-import { isInMaintenance, REHEARSAL_TAG, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
+import { FENCING_REHEARSAL_TAG, isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import { readSetting } from './setting-tags.ts';
 import type { NodesSnapshot } from './snapshot.ts';
 
@@ -28,7 +28,7 @@ export function listReducedHaWarnings({
   const problems: Problem[] = [];
 
   for (const { name, tags = [] } of ganeti?.nodes ?? []) {
-    if (tags.includes(REHEARSAL_TAG)) {
+    if (tags.includes(FENCING_REHEARSAL_TAG)) {
       problems.push(describeOpenRehearsal(name));
     } else if (isInMaintenance(tags)) {
       problems.push(describeNodeInMaintenance(name, tags));
@@ -57,7 +57,7 @@ function describeNodeInMaintenance(node: string, tags: readonly string[]): Probl
     'Its shutdown began the maintenance, which ends after its boot. If it does not, run',
     `gnt-ha readmit ${node}`,
   );
-  return { ...problem, remedy };
+  return { ...problem, cause: 'shutdown', remedy };
 }
 
 const FENCING_ON: Problem = {

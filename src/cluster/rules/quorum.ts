@@ -33,7 +33,7 @@ export function keepsQuorumWithout(votes: QuorumVotes, cluster: Voters, off: rea
 }
 
 /** Returns the nodes in maintenance, which an administrator may switch off at any time. */
-export function listNodesThatMayBeOff({
+export function listNodesUnderMaintenance({
   ganeti,
   cluster,
 }: Pick<NodesSnapshot, 'ganeti' | 'cluster'>): readonly string[] {

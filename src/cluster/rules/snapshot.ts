@@ -5,15 +5,15 @@ import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { GanetiNode, MasterNameAndDrainFlag } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
-import { buildPermissionContext, type PermissionContextFrom } from '../../permissions/rules/context.ts';
+import { buildPermissionContext, type PermissionContextFromFacts } from '../../permissions/rules/context.ts';
 import type { AdminOverrides } from '../../permissions/rules/overrides.ts';
 import type { ActionInitiator } from '../../permissions/rules/table.ts';
 import type { LogEntry, NodeStateEvidence } from '../../state/event-log.ts';
-import type { HealthySinceRecord } from './members.ts';
+import type { NodeHealthySinceTimes } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NodeLivenessAnswer, NodeStateName } from './node-state.ts';
 import type { NodePassSettings } from './pass-settings.ts';
-import type { ConfigNamingOtherMaster, ConfigSerialPoll } from './votes.ts';
+import type { ConfigNamingOtherMaster, OwnAndPeerConfigSerials } from './votes.ts';
 
 /** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */
 export interface ClusterSnapshot {
@@ -38,7 +38,7 @@ export interface GanetiSnapshot extends MasterNameAndDrainFlag {
 }
 
 /** The results of checking a rejoined node before its offline flag is cleared in Ganeti. */
-export interface RejoinedNodeCheck {
+export interface RejoinedNodeHealthReport {
   /** The node's name in Ganeti. */
   readonly node: string;
   /** What noded on the node answered. */
@@ -80,10 +80,10 @@ export interface NodesSnapshot {
   /** The recent entries of this host's event log. */
   readonly entries: readonly LogEntry[];
   /** Since when each node has been healthy. */
-  readonly conditions: HealthySinceRecord | undefined;
+  readonly conditions: NodeHealthySinceTimes | undefined;
   readonly ganeti: GanetiSnapshot | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */
-  readonly peers?: ConfigSerialPoll;
+  readonly peers?: OwnAndPeerConfigSerials;
   /**
    * The nodes whose Ganeti configuration names another master, and so may have diverged from the local one.
    * Only the health check on the master sets this field.
@@ -97,14 +97,14 @@ export interface NodesSnapshot {
   /**
    * The results of checking the daemons, clock and guests of rejoined nodes that are due to be set online.
    */
-  readonly checks: readonly RejoinedNodeCheck[];
+  readonly checks: readonly RejoinedNodeHealthReport[];
 }
 
 /** Extracts from a snapshot the facts that decide which actions are allowed, such as quorum and pauses. */
 export function permissionContextFromSnapshot(
   { ssconf, cluster, overrides, nowMs }: Pick<NodesSnapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
   purpose: ActionInitiator = 'automatic',
-): PermissionContextFrom<'cluster' | 'overrides'> {
+): PermissionContextFromFacts<'cluster' | 'overrides'> {
   return buildPermissionContext(purpose, {
     clusterTags: ssconf.clusterTags,
     cluster,

@@ -18,7 +18,7 @@ export interface PeerConfdAnswer {
  * A query to several nodes about who is master. noded answers from its ssconf; ConfD answers from its
  * configuration, and adds the serial. The default timeout is 1 s for ConfD and 4 s for noded.
  */
-export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeoutMs?: number } & (
+export type WhoIsMasterQuery = { readonly nodes: readonly string[]; readonly timeoutMs?: number } & (
   | { readonly ask: 'noded' }
   /** Asks ConfD for its master and serial. `explainsSilence` also checks silent nodes for clock skew. */
   | { readonly ask: 'confd'; readonly explainsSilence?: true }
@@ -26,7 +26,7 @@ export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeout
   | { readonly ask: 'role'; readonly of: string }
 );
 
-/** What ConfD and noded on other nodes replied to one batch of `PeerQuestion`s. */
+/** What ConfD and noded on other nodes replied to one batch of `WhoIsMasterQuery`s. */
 export interface PeerReplies {
   readonly peerAnswers: readonly PeerConfdAnswer[];
   readonly noded: ReadonlyMap<string, MasterNameAnswer>;
@@ -34,10 +34,10 @@ export interface PeerReplies {
 }
 
 /** The answers of ConfD on other nodes, and this node's configuration serial to compare them with. */
-export type ConfigSerialPoll = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
+export type OwnAndPeerConfigSerials = Pick<PeerAgreementOnMasterFacts, 'peerAnswers' | 'mySerial'>;
 
 /** The answers of other nodes, together with this node's configuration serial. */
-export type PeerRepliesWithOwnSerial = ConfigSerialPoll & PeerReplies;
+export type PeerRepliesWithOwnSerial = OwnAndPeerConfigSerials & PeerReplies;
 
 /** A cluster member whose Ganeti configuration names another master than this node. */
 export interface ConfigNamingOtherMaster {
@@ -79,7 +79,7 @@ export function excludeNodes(nodes: readonly string[], ...excluded: readonly str
 }
 
 /** What this node knows about the master, and the answers to compare it with. */
-export interface PeerAgreementInput {
+export interface PeerAgreementOnMasterFacts {
   readonly me: string;
   /** Content of this node's ssconf_master_node. */
   readonly ssconfMaster: string;
@@ -108,7 +108,7 @@ interface MasterVotes {
 }
 
 /** Whether the candidates agree with the master in this node's ssconf. */
-export type PeerAgreement = MasterVotes &
+export type PeerAgreementOnMaster = MasterVotes &
   (
     | { readonly kind: 'confirmed' | 'undecided' }
     | (VotesForOtherMaster & {
@@ -139,7 +139,7 @@ interface MasterReport {
  * - the vote is tied, or too few candidates answer;
  * - a majority names another master, but has only older configurations.
  */
-export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
+export function checkPeersAgreeOnMaster(input: PeerAgreementOnMasterFacts): PeerAgreementOnMaster {
   const others = input.peerAnswers.filter(({ peer }) => peer !== input.me);
   const answers = listReportedMasters(others);
   const agreeing = answers.filter(({ master }) => master === input.ssconfMaster);
@@ -179,7 +179,7 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
 function countVotes(
   agreeing: readonly MasterReport[],
   objecting: readonly MasterReport[],
-  { ssconfMaster, mySerial, peerAnswers }: PeerAgreementInput,
+  { ssconfMaster, mySerial, peerAnswers }: PeerAgreementOnMasterFacts,
 ): Omit<MasterVotes, 'unresponsive'> {
   const confirming = listPeerNames(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
@@ -302,7 +302,7 @@ export function findNewestConfiguration(
  * nodes count too (3.0.2, src/Ganeti/Daemon/Utils.hs:57-117). If this is impossible, `--no-voting` is the
  * only way.
  */
-export function canWinVote(allNodes: number, livingNodes: number): boolean {
+export function hasEnoughNodesForMasterVote(allNodes: number, livingNodes: number): boolean {
   return 2 * livingNodes > allNodes;
 }
 
@@ -318,7 +318,7 @@ export function findMajorityMaster(
     .map((node) => findMasterNamedByNoded(peers, node))
     .filter((vote) => vote !== undefined);
   const countVotesFor = (master: string): number => votes.filter((vote) => vote === master).length;
-  return votes.find((master) => canWinVote(nodeList.length, countVotesFor(master)));
+  return votes.find((master) => hasEnoughNodesForMasterVote(nodeList.length, countVotesFor(master)));
 }
 
 /** Returns the report with the highest configuration serial. */

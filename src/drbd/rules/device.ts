@@ -78,7 +78,7 @@ export function hasDiskFailed(disk: string): boolean {
  * Whether this node's copy may have acknowledged writes that its DRBD peer lacks: the peer's disk has failed,
  * or this node is a disconnected primary whose I/O is not suspended.
  */
-export function isAheadOfPeer(device: Device): boolean {
+export function mayHaveNewerDataThanPeer(device: Device): boolean {
   if (device.disk !== 'UpToDate') return false;
   if (isConnected(device)) return hasDiskFailed(device.peerDisk);
 

@@ -3,12 +3,18 @@
 // See docs/internals/drbd-records.md.
 
 import {
-  type AheadRecord,
+  type Device,
+  type DeviceSettings,
+  isConnected,
+  isInSync,
+  mayHaveNewerDataThanPeer,
+} from './device.ts';
+import {
   type DrbdCibState,
-  findAheadRecord,
-  findPeerAheadRecord,
-} from './ahead-records.ts';
-import { type Device, type DeviceSettings, isAheadOfPeer, isConnected, isInSync } from './device.ts';
+  findNewerDataRecord,
+  findPeerNewerDataRecord,
+  type NewerDataRecord,
+} from './newer-data-records.ts';
 
 /** A DRBD device on this node that has a backing volume. */
 export interface LocalDevice extends Device, Omit<DeviceSettings, 'volume'> {
@@ -21,7 +27,7 @@ export interface LocalDevice extends Device, Omit<DeviceSettings, 'volume'> {
  * For each volume, the time at which this node began to write without its DRBD peer, in milliseconds since
  * the epoch.
  */
-export type AheadSinceByVolume = Readonly<Record<string, number>>;
+export type NewerDataSinceMsByVolume = Readonly<Record<string, number>>;
 
 /** The DRBD devices of this node, and the records of which copies are ahead of their peers. */
 export interface DrbdNodeFacts {
@@ -33,7 +39,7 @@ export interface DrbdNodeFacts {
   /**
    * The volumes to which this node has written without its peer, and has not yet recorded that in the CIB.
    */
-  readonly unrecorded: AheadSinceByVolume;
+  readonly unrecorded: NewerDataSinceMsByVolume;
 }
 
 /** Whether a device waits for permission to continue without its peer, or to be promoted without it. */
@@ -43,34 +49,35 @@ export function isAwaitingFencePeerVerdict(device: LocalDevice): boolean {
 }
 
 /** Returns the volumes that have newer data here than on the DRBD peer, but no record of that in the CIB. */
-export function listUnrecordedWrites({
+export function computePendingNewerDataRecords({
   me,
   nowMs,
   devices,
   records,
   unrecorded,
-}: DrbdNodeFacts): AheadSinceByVolume {
+}: DrbdNodeFacts): NewerDataSinceMsByVolume {
   const entries = new Map(Object.entries(unrecorded));
 
   for (const device of devices) {
     const { volume } = device;
-    const ownRecord = findAheadRecord(records, volume, me);
+    const ownRecord = findNewerDataRecord(records, volume, me);
     // Somebody may have agreed to discard this copy's newer data (`isGivenUp`). That decision is final only
     // once the peer has written to its own copy. Until then, further writes here need a new record.
     const isReplaced =
-      ownRecord?.isGivenUp === true && findPeerAheadRecord(records, volume, me) !== undefined;
-    const isRecorded = ownRecord?.isGivenUp === false && isAheadOfPeer(device);
+      ownRecord?.isGivenUp === true && findPeerNewerDataRecord(records, volume, me) !== undefined;
+    const isRecorded = ownRecord?.isGivenUp === false && mayHaveNewerDataThanPeer(device);
 
     if (isInSync(device) || isReplaced || isRecorded) {
       entries.delete(volume);
-    } else if (isAheadOfPeer(device)) {
+    } else if (mayHaveNewerDataThanPeer(device)) {
       entries.set(volume, entries.get(volume) ?? ownRecord?.sinceMs ?? nowMs);
     }
   }
 
   // A volume without a DRBD device gets no more writes, so its newer-data record needs no update.
   const hasFinalRecord = (volume: string): boolean =>
-    findAheadRecord(records, volume, me) !== undefined && !devices.some((device) => device.volume === volume);
+    findNewerDataRecord(records, volume, me) !== undefined &&
+    !devices.some((device) => device.volume === volume);
   return Object.fromEntries([...entries].filter(([volume]) => !hasFinalRecord(volume)));
 }
 
@@ -79,7 +86,7 @@ export function listUnrecordedWrites({
  *
  * The caller saves them on disk, to restore the records if another node's CIB replaces this one.
  */
-export function listOwnAheadRecords({ me, devices, records }: DrbdNodeFacts): AheadSinceByVolume {
+export function listOwnNewerDataRecords({ me, devices, records }: DrbdNodeFacts): NewerDataSinceMsByVolume {
   const isObsolete = (volume: string): boolean =>
     devices.some((device) => device.volume === volume && isInSync(device));
 
@@ -94,17 +101,17 @@ export function listOwnAheadRecords({ me, devices, records }: DrbdNodeFacts): Ah
  * - each volume that was already written without its DRBD peer
  * - each device in `waiting`, which is about to write without its peer
  */
-export function listAheadRecordsToStore(
+export function listNewerDataRecordsToStore(
   facts: DrbdNodeFacts,
   waiting: readonly LocalDevice[],
-): readonly AheadRecord[] {
+): readonly NewerDataRecord[] {
   const { me, nowMs, records, unrecorded } = facts;
   const volumes = new Set([...Object.keys(unrecorded), ...waiting.map(({ volume }) => volume)]);
 
   return [...volumes].map((volume) => ({
     volume,
     node: me,
-    sinceMs: findAheadRecord(records, volume, me)?.sinceMs ?? unrecorded[volume] ?? nowMs,
+    sinceMs: findNewerDataRecord(records, volume, me)?.sinceMs ?? unrecorded[volume] ?? nowMs,
     isGivenUp: false,
   }));
 }
@@ -116,12 +123,12 @@ const STALE_CONNECTION_MS = 60_000;
  * Returns the newer-data records that may be removed from the CIB, because both copies are in sync again.
  * Scenario: `a-record-ends-with-the-resync`.
  */
-export function listObsoleteAheadRecords({
+export function listObsoleteNewerDataRecords({
   me,
   nowMs,
   devices,
   records,
-}: DrbdNodeFacts): readonly AheadRecord[] {
+}: DrbdNodeFacts): readonly NewerDataRecord[] {
   return records.ahead.filter(({ volume, node, sinceMs }) => {
     const device = devices.find((candidate) => candidate.volume === volume);
     if (device === undefined || !isInSync(device)) return false;
@@ -149,8 +156,8 @@ export function listObsoleteAheadRecords({
 export function listRecordsBlockingPromotion(
   me: string,
   devices: readonly LocalDevice[],
-  ahead: readonly AheadRecord[],
-): readonly AheadRecord[] {
+  ahead: readonly NewerDataRecord[],
+): readonly NewerDataRecord[] {
   const isCurrent = (volume: string): boolean =>
     devices.some((device) => device.volume === volume && (isInSync(device) || device.role === 'Primary'));
 
@@ -208,7 +215,7 @@ export function decideFencePeerVerdict(
   // to its peer while the fence-peer handler for a promotion runs.
   const denial = role === 'Primary' ? 'wait' : 'refuse';
 
-  const peerRecord = findPeerAheadRecord(records, volume, me);
+  const peerRecord = findPeerNewerDataRecord(records, volume, me);
   if (peerRecord !== undefined) {
     return { kind: denial, because: `the copy on ${peerRecord.node} has newer writes`, isOutdated: true };
   }

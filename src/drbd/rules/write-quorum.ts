@@ -4,7 +4,7 @@
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 
 /** This node's partition, as Pacemaker and Corosync report it. */
-export interface WriteQuorumFacts {
+export interface CibWriteQuorumFacts {
   /** Pacemaker's cluster state, which still shows the old membership for some time after a split. */
   readonly state: ClusterState;
   /** Whether Corosync reports quorum. */
@@ -22,7 +22,7 @@ function hasCurrentCib({ online, pending }: PacemakerNode): boolean {
  *
  * @param isPresent A further condition that a node must meet to be part of the majority.
  */
-export function hasMajority(
+export function hasMajorityOfNodes(
   { nodes }: ClusterState,
   isPresent: (node: PacemakerNode) => boolean = () => true,
 ): boolean {
@@ -40,11 +40,15 @@ export function hasMajority(
  * Scenarios: `of-two-nodes-only-the-one-that-has-fenced-the-other-writes-alone`,
  * `one-of-three-nodes-does-not-write-alone-on-a-borrowed-quorum`.
  */
-export function findWhyNoWriteQuorum({ state, hasQuorum, members }: WriteQuorumFacts): string | undefined {
+export function explainMissingCibWriteQuorum({
+  state,
+  hasQuorum,
+  members,
+}: CibWriteQuorumFacts): string | undefined {
   const isInPartition = ({ name }: PacemakerNode): boolean => members.includes(name);
 
   if (!hasQuorum) return 'this node has no quorum';
-  if (hasMajority(state, isInPartition)) return undefined;
+  if (hasMajorityOfNodes(state, isInPartition)) return undefined;
 
   // A node that runs Corosync without Pacemaker has a vote, but receives no CIB changes. Together with the
   // absent nodes it could later form a majority whose CIB lacks what is written now.

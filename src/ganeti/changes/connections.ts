@@ -1,6 +1,6 @@
 // Closes the TCP connections in which Ganeti or QEMU waits for a dead node.
 
-import { type Attempt, failure, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, discardResultValue, failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { addressFamily } from '../addresses.ts';
@@ -21,7 +21,7 @@ const SS_TIMEOUT_MS = 3_000;
  * A job that waits for a dead node would hang for up to an hour and keep its locks. A firewall rule does not
  * help, because a waiting job sends nothing.
  */
-export async function closeConnections(
+export async function closeNodedConnections(
   env: Env,
   addresses: readonly string[],
   port = NODED_PORT,
@@ -58,5 +58,5 @@ const SOCKET_TIMEOUT_MS = 5_000;
 /** Closes one TCP connection of this host. `local` and `remote` have the form `ADDRESS:PORT`. */
 export async function closeSocket(env: Env, local: string, remote: string): Promise<Attempt> {
   const words = ['ss', '--no-header', '--numeric', '--tcp', '--kill', 'src', local, 'dst', remote] as const;
-  return toAttempt(await runTool(env, words, SOCKET_TIMEOUT_MS));
+  return discardResultValue(await runTool(env, words, SOCKET_TIMEOUT_MS));
 }

@@ -5,8 +5,8 @@ import type { Env } from '../../env/env.ts';
 import { describeCommandFailure } from '../../env/tools.ts';
 import {
   type Daemon,
+  type DaemonProcessState,
   type DaemonStartStopResult,
-  type DaemonState,
   isDaemonProcess,
   isManagedBySystemd,
   isProcessSuspended,
@@ -27,7 +27,7 @@ const SYSTEMD_POLL_MS = 1000;
  * `daemon-util start` returns before the daemon is ready, because upstream's units have Type=simple. luxid
  * and wconfd write their pid file only after the vote (genericMain in Daemon.hs).
  */
-async function awaitDaemon(env: Env, daemon: Daemon, budgetMs: number): Promise<DaemonState> {
+async function awaitDaemon(env: Env, daemon: Daemon, budgetMs: number): Promise<DaemonProcessState> {
   const endMs = env.clock.monotonic() + budgetMs;
   let nextSystemdPollMs = env.clock.monotonic() + SYSTEMD_POLL_MS;
 

@@ -1,6 +1,6 @@
 // Changes the DRBD devices that Ganeti has set up on this node, and their metadata.
 
-import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, DONE, discardResultValue, failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { describeCommandFailure, runTool } from '../../env/tools.ts';
 
@@ -36,5 +36,5 @@ export async function runDrbdmeta(env: Env, args: readonly string[]): Promise<vo
  */
 export async function writeModuleParameter(env: Env, file: string, value: string): Promise<Attempt> {
   const written = await runTool(env, ['sh', '-c', 'printf %s "$1" >"$0"', file, value], TIMEOUT_MS);
-  return toAttempt(written, `${file} was not changed`);
+  return discardResultValue(written, `${file} was not changed`);
 }

@@ -133,10 +133,10 @@ export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<Da
   // After luxid starts, noded runs a script that activates the master IP even if luxid is stopped meanwhile.
   // If luxid is only seconds old, wait for the address, so that it does not appear after its removal.
   if (ageMs !== undefined && ageMs < MASTER_IP_TIMEOUT_MS) {
-    await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS - ageMs, remainingMs(env, endMs) / 2));
+    await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS - ageMs, msUntilDeadline(env, endMs) / 2));
   }
 
-  return combineDaemonResults([stopped, await deactivateMasterIp(env, remainingMs(env, endMs))]);
+  return mergeDaemonStartStopResults([stopped, await deactivateMasterIp(env, msUntilDeadline(env, endMs))]);
 }
 
 /**
@@ -153,14 +153,14 @@ export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Pr
   // jobs.ts.
   const { killLocalJobs } = await import('./jobs.ts');
   killLocalJobs(env);
-  return combineDaemonResults(results);
+  return mergeDaemonStartStopResults(results);
 }
 
 /**
  * Returns the milliseconds until the monotonic time `endMs`, for use as a timeout. The result is at least 1
  * s, so that a command is still attempted when the time has run out.
  */
-export function remainingMs(env: Env, endMs: number): number {
+export function msUntilDeadline(env: Env, endMs: number): number {
   return Math.max(1000, endMs - env.clock.monotonic());
 }
 
@@ -168,7 +168,9 @@ export function remainingMs(env: Env, endMs: number): number {
  * Merges the results of several daemon starts or stops. Returns a failure with all error messages if any has
  * failed, and otherwise a success that lists everything that was done.
  */
-export function combineDaemonResults(results: readonly DaemonStartStopResult[]): DaemonStartStopResult {
+export function mergeDaemonStartStopResults(
+  results: readonly DaemonStartStopResult[],
+): DaemonStartStopResult {
   const failures = results.filter((result) => result.kind === 'failed').map(({ message }) => message);
   if (failures.length > 0) return failure(failures.join('; '));
 

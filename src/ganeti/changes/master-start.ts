@@ -16,9 +16,9 @@ import { runDaemonUtil, startDaemon, stopDaemon } from './daemons.ts';
 import {
   activateMasterIp,
   awaitMasterIp,
-  combineDaemonResults,
   MASTER_IP_TIMEOUT_MS,
-  remainingMs,
+  mergeDaemonStartStopResults,
+  msUntilDeadline,
   stopLeftoverMasterDaemons,
 } from './master-daemons.ts';
 
@@ -51,12 +51,12 @@ export async function startMasterDaemons(
 
   // Upstream's ganeti-master.target must be active too, or stopping it later would not stop the daemons.
   const target: DaemonStartStopResult = isManagedBySystemd(env)
-    ? await runDaemonUtil(env, ['start-master'], remainingMs(env, endMs))
+    ? await runDaemonUtil(env, ['start-master'], msUntilDeadline(env, endMs))
     : { kind: 'done', how: '' };
 
-  const address = await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs)));
+  const address = await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, msUntilDeadline(env, endMs)));
   await retryRapi(env, endMs);
-  return target.kind === 'failed' ? target : combineDaemonResults([started, address]);
+  return target.kind === 'failed' ? target : mergeDaemonStartStopResults([started, address]);
 }
 
 /**
@@ -72,19 +72,19 @@ export async function startMissingMasterDaemons(
 
   const ended: DaemonStartStopResult[] = [];
   for (const daemon of START_ORDER.filter((_, index) => states[index] === 'hung')) {
-    ended.push(await stopDaemon(env, daemon, Math.min(HUNG_STOP_TIMEOUT_MS, remainingMs(env, endMs))));
+    ended.push(await stopDaemon(env, daemon, Math.min(HUNG_STOP_TIMEOUT_MS, msUntilDeadline(env, endMs))));
   }
 
   const wanted = startOrder(env).filter((daemon) => states[START_ORDER.indexOf(daemon)] !== 'there');
   const started = await startDaemons(env, wanted, noVoting, endMs);
-  if (started.kind === 'failed') return combineDaemonResults([...ended, started]);
+  if (started.kind === 'failed') return mergeDaemonStartStopResults([...ended, started]);
 
   if (wanted.includes('ganeti-luxid')) {
-    await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs) / 2));
+    await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, msUntilDeadline(env, endMs) / 2));
   }
-  const address = await activateMasterIp(env, remainingMs(env, endMs));
+  const address = await activateMasterIp(env, msUntilDeadline(env, endMs));
   await retryRapi(env, endMs);
-  return combineDaemonResults([...ended, started, address]);
+  return mergeDaemonStartStopResults([...ended, started, address]);
 }
 
 /**
@@ -93,7 +93,7 @@ export async function startMissingMasterDaemons(
  * Scenario: `a-rapi-that-is-bound-to-the-master-ip-starts-after-a-failover`.
  */
 async function retryRapi(env: Env, endMs: number): Promise<void> {
-  const started = await startDaemon(env, 'ganeti-rapi', [], remainingMs(env, endMs));
+  const started = await startDaemon(env, 'ganeti-rapi', [], msUntilDeadline(env, endMs));
   if (started.kind === 'failed') env.log('warning', `rapi could not be started: ${started.message}`);
 }
 
@@ -115,7 +115,7 @@ async function startDaemons(
 
   for (const daemon of daemons) {
     const args = noVoting && VOTING_DAEMONS.some((voting) => voting === daemon) ? NO_VOTING_ARGS : [];
-    const result = await startDaemon(env, daemon, args, remainingMs(env, endMs));
+    const result = await startDaemon(env, daemon, args, msUntilDeadline(env, endMs));
 
     // Delete daemon-util's file of one-time arguments, which it leaves behind after a failed start
     // (daemon-util.in, start: `set -e` before the `rm`). A later restart by systemd would otherwise reuse
@@ -128,7 +128,7 @@ async function startDaemons(
     if (result.kind === 'failed') break;
   }
 
-  return combineDaemonResults(results);
+  return mergeDaemonStartStopResults(results);
 }
 
 /**

@@ -1,7 +1,7 @@
 // The calls to noded that change something on its node.
 
 import * as v from 'valibot';
-import { type Attempt, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, discardResultValue } from '../../env/attempt.ts';
 import type { HypervisorSettings, InstanceForNodedRpc } from '../guest-config.ts';
 import { callNodedFunction, type MasterNetwork, type NodedEndpoint, SLOW_CALL_TIMEOUT_MS } from '../noded.ts';
 
@@ -39,7 +39,7 @@ export async function undrainQueueOn(noded: NodedEndpoint): Promise<Attempt> {
 
 /** Calls a function of noded, and discards its return value. */
 async function callProcedure(noded: NodedEndpoint, name: string, args: readonly unknown[]): Promise<Attempt> {
-  return toAttempt(await callNodedFunction(noded, name, args, v.unknown()));
+  return discardResultValue(await callNodedFunction(noded, name, args, v.unknown()));
 }
 
 /**
@@ -78,7 +78,7 @@ export async function finalizeMigrationTarget(
   { object }: InstanceForNodedRpc,
 ): Promise<Attempt> {
   const runtime = await callNodedFunction(source, 'migration_info', [object], v.string());
-  if (runtime.kind === 'failed') return toAttempt(runtime);
+  if (runtime.kind === 'failed') return discardResultValue(runtime);
 
   const slowTarget = { ...target, timeoutMs: SLOW_CALL_TIMEOUT_MS };
   const args = [object, runtime.value, true];

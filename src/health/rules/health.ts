@@ -17,7 +17,7 @@ import { mayDeviceFenceNode } from '../../fencing/rules.ts';
 import { isOcfAgentJobSource } from '../../ganeti/jobs.ts';
 import { listHostFaultProblems } from '../../master/rules/handover.ts';
 import { listNodesCountedAgainstLimit } from '../../nodes/rules/offline.ts';
-import type { OfflineOrReadmitDecision } from '../../nodes/rules/plan.ts';
+import type { MarkOfflineOrReadmitDecision } from '../../nodes/rules/plan.ts';
 import {
   describeNoMasterSuccessor,
   describeUnresponsivePacemaker,
@@ -36,7 +36,7 @@ import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { toProblemKey } from '../../state/problems.ts';
 import { isRecoveryOverdue, type RepairState } from '../../state/repair-state.ts';
-import type { ClusterInspection } from '../inspect.ts';
+import type { SnapshotWithPlannedActions } from '../inspect.ts';
 import {
   addFailoverProtectionStatus,
   type InstanceHealth,
@@ -45,20 +45,20 @@ import {
   type LastClusterCheckResult,
 } from './instances.ts';
 import {
+  type AgentProblemReportFacts,
   dropRedundantProblems,
   listNodesWithoutHealthReport,
-  listPublishedProblems,
-  type PublishedProblemFacts,
+  listProblemsReportedByAgents,
 } from './published-problems.ts';
 
 /** The states of a monitoring plugin, in the order of their exit codes. */
 export const HEALTH_STATES = ['ok', 'warning', 'critical', 'unknown'] as const;
 
-export type Health = (typeof HEALTH_STATES)[number];
+export type HealthLevel = (typeof HEALTH_STATES)[number];
 
 /** The overall state of the cluster, with its problems and the state of each instance. */
 export interface ClusterHealth {
-  readonly state: Health;
+  readonly state: HealthLevel;
   /** Whether a job of ganeti-ha is unfinished or about to be submitted, which is not a problem in itself. */
   readonly isActing: boolean;
   /** The current problems, with causes before their consequences. The list is empty if the state is `ok`. */
@@ -69,8 +69,8 @@ export interface ClusterHealth {
 
 /** The input of `assessHealth`. A field is null if its value is unknown. */
 export interface HealthAssessmentFacts
-  extends Pick<ClusterInspection, 'snapshot' | 'plan'>,
-    PublishedProblemFacts {
+  extends Pick<SnapshotWithPlannedActions, 'snapshot' | 'plan'>,
+    AgentProblemReportFacts {
   readonly isSetUp: boolean;
   /** Pacemaker's names of the nodes with the master role. */
   readonly roleHolders: readonly string[] | null;
@@ -191,7 +191,7 @@ function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
   const { snapshot, plan, repairs, found } = facts;
   const { answer } = snapshot.cluster;
   const blocked = listBlockedAgents(facts);
-  const reasons = [...found, ...listPublishedProblems(facts), ...(repairs?.reasons ?? [])].filter(
+  const reasons = [...found, ...listProblemsReportedByAgents(facts), ...(repairs?.reasons ?? [])].filter(
     ({ code, node }) => !blocked.some((cause) => cause.code === code && cause.node === node),
   );
 
@@ -353,7 +353,7 @@ function listBlockedAgents({ placement, snapshot }: HealthAssessmentFacts): read
 }
 
 /** Returns a problem for each member that is in Pacemaker's maintenance mode. */
-function listUnmanagedNodes({ cluster, ssconf }: ClusterInspection['snapshot']): readonly Problem[] {
+function listUnmanagedNodes({ cluster, ssconf }: SnapshotWithPlannedActions['snapshot']): readonly Problem[] {
   const unmanaged = ssconf.nodeList.filter((node) => {
     const { state, pacemaker } = findNode(cluster, node);
     return state === 'member' && pacemaker?.maintenance === true;
@@ -459,7 +459,7 @@ function isActing(
  * Whether the resource agents are about to change this node's state in Ganeti, for example to offline, or are
  * waiting for its fencing in order to do so.
  */
-export function isNodeStateChangePending(decision: OfflineOrReadmitDecision): boolean {
+export function isNodeStateChangePending(decision: MarkOfflineOrReadmitDecision): boolean {
   if (decision.kind === 'nothing') return decision.rule === 'job-pending';
   return decision.kind === 'blocked' ? decision.rule === 'fencing' : decision.kind !== 'wait';
 }

@@ -2,7 +2,7 @@
 // check` on whether it would be restarted after a failure of its node.
 
 import type { InstanceState } from '../../instances/facts.ts';
-import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
+import { isGuestAbsent, toInstanceStateForDisplay } from '../../instances/rules/health.ts';
 import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import type { Severity } from '../../problems/meanings/meaning.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -125,7 +125,7 @@ export function hasUnacceptedFailoverRisk(
 }
 
 /** Returns the state of every instance that a repair pass has seen, sorted by name. */
-export function listInstances({
+export function listInstanceHealth({
   facts,
   plan,
 }: Pick<RepairSnapshot, 'facts' | 'plan'>): InstanceList['instances'] {
@@ -137,7 +137,7 @@ export function listInstances({
     return {
       instance: name,
       node: primary,
-      state: toShownState(observed.state),
+      state: toInstanceStateForDisplay(observed.state),
       isAbsent: adminState === 'up' && isGuestAbsent(observed.state),
       repair: repairs.get(name) ?? 'healthy',
       risk: riskOf(instance),

@@ -7,7 +7,7 @@ import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise } from '../../problems/remedy.ts';
-import { type PublishedProblems, toProblemKey } from '../../state/problems.ts';
+import { type ProblemFileContent, toProblemKey } from '../../state/problems.ts';
 
 /** Names the reporting node in a problem that has no node, because its text only says "this node". */
 export function labelProblemWithReportingNode(problem: Problem, node: string): Problem {
@@ -21,11 +21,11 @@ export function labelProblemWithReportingNode(problem: Problem, node: string): P
 /**
  * The problem reports stored on this host, and the cluster state needed to tell which of them still apply.
  */
-export interface PublishedProblemFacts {
+export interface AgentProblemReportFacts {
   readonly snapshot: NodesSnapshot;
   /** Ganeti's name of this host. */
   readonly me: string;
-  readonly publications: readonly PublishedProblems[];
+  readonly publications: readonly ProblemFileContent[];
   readonly mastersAgree: boolean | null;
 }
 
@@ -49,7 +49,7 @@ function listMonitored({ cluster, ssconf }: NodesSnapshot): readonly string[] {
 }
 
 /** Returns the problems published by this host's agents and, on the master, by those of the monitored nodes. */
-export function listPublishedProblems(facts: PublishedProblemFacts): readonly Problem[] {
+export function listProblemsReportedByAgents(facts: AgentProblemReportFacts): readonly Problem[] {
   const { snapshot, me, publications, mastersAgree } = facts;
   const monitored = new Set(snapshot.onMaster ? listMonitored(snapshot).map((node) => `node-${node}`) : []);
 
@@ -90,7 +90,7 @@ function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
 export function listNodesWithoutHealthReport({
   snapshot,
   publications,
-}: PublishedProblemFacts): readonly string[] {
+}: AgentProblemReportFacts): readonly string[] {
   if (!snapshot.onMaster) return [];
 
   const sources = new Set(publications.map(({ source }) => source));

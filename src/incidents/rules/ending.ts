@@ -5,7 +5,7 @@ import type { GanetiNode } from '../../ganeti/queries.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import {
   describeFault,
-  findObsoleteTags,
+  findObsoleteIncidentTags,
   isLiveRepairId,
   readIncidentTags,
 } from '../../state/incident-tags.ts';
@@ -49,7 +49,7 @@ export function planIncidentRetry({ name, tags, offline }: Node): IncidentClosur
 
   return {
     kind: 'end',
-    remove: [...incidents, ...findObsoleteTags(tags)].map(({ tag }) => tag),
+    remove: [...incidents, ...findObsoleteIncidentTags(tags)].map(({ tag }) => tag),
     next: 'nothing',
     wasEvacuated: incidents.some(({ uuid }) => !isLiveRepairId(uuid)),
   };

@@ -51,7 +51,7 @@ export function mergeFaultReports(
 }
 
 /** A fault that most nodes share. Its cause lies outside the nodes, so moving instances would not help. */
-export interface FaultOnMostNodes {
+export interface FaultReportedByMostNodes {
   readonly script: string;
   readonly reporting: readonly string[];
   /**
@@ -73,7 +73,7 @@ export interface FaultOnMostNodes {
 export function findFaultsOnMostNodes(
   nodes: readonly RepairNode[],
   answers: NodeDiagnoses,
-): readonly FaultOnMostNodes[] {
+): readonly FaultReportedByMostNodes[] {
   const groups = Map.groupBy(nodes, ({ group }) => group).values();
   return [nodes, ...groups].flatMap((scope) => findMajorityFaults(scope, answers));
 }
@@ -81,12 +81,12 @@ export function findFaultsOnMostNodes(
 function findMajorityFaults(
   nodes: readonly RepairNode[],
   answers: NodeDiagnoses,
-): readonly FaultOnMostNodes[] {
+): readonly FaultReportedByMostNodes[] {
   const names = nodes.map(({ name }) => name);
   const isMajority = (count: number): boolean => count > 1 && 2 * count > names.length;
   const scripts = new Set(names.flatMap((node) => listEvacuatingScripts(node, answers)));
 
-  const faults: FaultOnMostNodes[] = [];
+  const faults: FaultReportedByMostNodes[] = [];
   for (const script of scripts) {
     const reporting = names.filter((node) => listEvacuatingScripts(node, answers).includes(script));
     const doubtful = names.filter((node) => !reporting.includes(node) && mayHideFault(node, script, answers));

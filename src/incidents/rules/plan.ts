@@ -12,10 +12,10 @@ import {
   describeIncidentProgress,
   type FaultReport,
   findEvacuationMode,
-  findFencingIncident,
-  findObsoleteTags,
-  formatFinalTag,
-  formatOpenTag,
+  findIncidentRequiringFencing,
+  findObsoleteIncidentTags,
+  formatEndedIncidentTag,
+  formatOpenIncidentTag,
   hasLiveRepair,
   INCIDENT_ACTIONS,
   type Incident,
@@ -61,7 +61,7 @@ export interface IncidentFacts extends NodeDiagnoses {
 }
 
 /** The next action in handling a node's faults. `text` gives the reason for the administrator. */
-export type IncidentStep =
+export type IncidentHandlingStep =
   | {
       readonly kind: 'tag';
       readonly text: string;
@@ -84,7 +84,7 @@ export type IncidentStep =
   | FaultHandlingBlocker;
 
 /** A step that starts or ends incidents with a job that changes the node's tags. */
-export type IncidentTagChange = Extract<IncidentStep, { kind: 'tag' }>;
+export type IncidentTagChange = Extract<IncidentHandlingStep, { kind: 'tag' }>;
 
 /**
  * The last job that was submitted to change each node's incident tags. The map is kept only in memory,
@@ -105,7 +105,7 @@ export const INCIDENT_JOB_RETRY_MS = 60_000;
 export interface IncidentDecision {
   readonly node: string;
   readonly incidents: readonly Omit<Incident, 'jobs'>[];
-  readonly step: IncidentStep | undefined;
+  readonly step: IncidentHandlingStep | undefined;
 }
 
 /**
@@ -122,7 +122,10 @@ export function formatRepairCommandId({ uuid, since }: Pick<OpenIncident, 'uuid'
  * No step moves instances. To evacuate a node, one step drains it and sets an incident tag. That tag allows
  * the maintenance daemon's instance repairs to empty the node. A last step marks the node offline.
  */
-export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly IncidentDecision[] {
+export function decideNextIncidentSteps(
+  snapshot: RepairSnapshot,
+  facts: IncidentFacts,
+): readonly IncidentDecision[] {
   const nodes = [...snapshot.facts.nodes.values()];
   const mayBeEvacuating = ({ name, tags }: RepairNode): boolean =>
     findEvacuationMode(tags) !== undefined || snapshot.tagging.has(`node ${name}`);
@@ -164,7 +167,7 @@ function listCurrentReports(node: RepairNode, { reports }: IncidentFacts): reado
 /** Returns one incident for each tag of the node, and for each of its faults that has no tag yet. */
 function listIncidents(
   { node, tags, noted, answers }: NodeCase,
-  next: IncidentStep,
+  next: IncidentHandlingStep,
 ): IncidentDecision['incidents'] {
   const reports = [...listCurrentReports(node, answers), ...(answers.kept ?? [])];
 
@@ -176,7 +179,7 @@ function listIncidents(
 
     // For an open incident, `tag` is the tag that the node will get if the incident succeeds.
     const hasEnded = 'status' in tagOrReport && tagOrReport.status !== 'pending';
-    const tag = hasEnded ? tagOrReport.tag : formatFinalTag('repairready', uuid);
+    const tag = hasEnded ? tagOrReport.tag : formatEndedIncidentTag('repairready', uuid);
     const text = hasEnded ? describeEnd(tagOrReport, node.name) : next.text;
 
     return {
@@ -227,9 +230,9 @@ interface NodeCase extends FaultyNode {
 }
 
 /** Returns the next step for the node, or what it waits for. */
-function decideStep(nodeCase: NodeCase): IncidentStep {
+function decideStep(nodeCase: NodeCase): IncidentHandlingStep {
   const { node, tags, noted } = nodeCase;
-  const obsolete = findObsoleteTags(node.tags);
+  const obsolete = findObsoleteIncidentTags(node.tags);
   if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
 
   // A more severe fault must not wait for the end of the reaction to a lesser one.
@@ -239,7 +242,7 @@ function decideStep(nodeCase: NodeCase): IncidentStep {
     worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action));
   if (hasWorseFault) return decideOnNewFault(nodeCase, worst);
 
-  const fencing = findFencingIncident(node.tags);
+  const fencing = findIncidentRequiringFencing(node.tags);
   if (fencing !== undefined && !isOffline(node)) return continueFencing(nodeCase, fencing);
   if (findEvacuationMode(node.tags) !== undefined) return continueEvacuation(nodeCase, open);
 
@@ -250,7 +253,7 @@ function decideStep(nodeCase: NodeCase): IncidentStep {
 }
 
 /** Returns the step that starts an incident for a new fault, or why the incident cannot start yet. */
-function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentStep {
+function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentHandlingStep {
   const { node, snapshot } = nodeCase;
   const isLiveRepair = report.action === 'live-repair';
 
@@ -266,7 +269,7 @@ function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentStep
  * Returns the step that removes a cancelled incident's tag from the node, once the fault is gone. The fault
  * counts as gone only if all diagnose scripts ran without errors.
  */
-function forgetCanceledFault({ node, tags, answers }: NodeCase): IncidentStep | undefined {
+function forgetCanceledFault({ node, tags, answers }: NodeCase): IncidentHandlingStep | undefined {
   const reports = answers.reports.get(node.name);
   const isDiagnosisComplete = reports !== undefined && answers.problems.get(node.name)?.length === 0;
   if (!isDiagnosisComplete) return undefined;
@@ -284,7 +287,7 @@ function severityOf(action: IncidentAction): number {
 }
 
 /** Returns what has to happen before the node is emptied, if anything. */
-function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | undefined {
+function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentHandlingStep | undefined {
   const { master, switchover } = nodeCase.answers;
   const block = findEvacuationBlocker(nodeCase, report);
   if (block !== undefined || nodeCase.node.name !== master) return block;
@@ -305,7 +308,7 @@ const FENCING_MS = 600_000;
  * The tag alone is not trusted, because anybody who may write node tags can forge it. The node must still
  * report the fault, and must pass the safety checks for fencing again.
  */
-function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentStep {
+function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentHandlingStep {
   const { snapshot, answers } = nodeCase;
   const { name } = nodeCase.node;
 
@@ -337,7 +340,7 @@ function startIncident(
   { name, state }: RepairNode,
   { uuid, action, command }: FaultReport,
   { facts }: RepairSnapshot,
-): IncidentStep {
+): IncidentHandlingStep {
   const isEvacuation = action !== 'live-repair';
   if (!isEvacuation && command === undefined) {
     const text = `the report of ${name} names no repair command, so nothing was run. Correct its diagnose script`;
@@ -349,7 +352,7 @@ function startIncident(
     outcome: 'started',
     uuids: [uuid],
     remove: [],
-    set: [formatOpenTag({ uuid, action, since: Math.floor(facts.nowMs / 1_000) })],
+    set: [formatOpenIncidentTag({ uuid, action, since: Math.floor(facts.nowMs / 1_000) })],
     text: isEvacuation
       ? `${name} reports a fault (${action}): its instances leave it`
       : `${name} reports a fault: the command ${command} repairs it`,
@@ -371,7 +374,8 @@ function endIncidents(
 ): IncidentTagChange {
   const words = { completed: 'repairready', failed: 'repairfailed', canceled: 'repaircanceled' } as const;
   const uuids = tags.map(({ uuid }) => uuid);
-  const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
+  const set =
+    outcome === 'forgotten' ? [] : uuids.map((uuid) => formatEndedIncidentTag(words[outcome], uuid));
   const remove = tags.map(({ tag }) => tag).filter((tag) => tag !== undefined);
   return { kind: 'tag', outcome, uuids, set, remove, text };
 }
@@ -380,7 +384,7 @@ function endIncidents(
  * Returns the next step of a running evacuation. Waits until no more instances can leave the node, and then
  * ends the node's incidents.
  */
-function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): IncidentStep {
+function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): IncidentHandlingStep {
   const { name, state } = nodeCase.node;
   const { facts, plan } = nodeCase.snapshot;
   if (state === 'online' || state === 'not-vm-capable') {
@@ -414,7 +418,7 @@ function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): 
 /**
  * Completes the incidents of a node that has no instances left in Ganeti, and marks a drained node offline.
  */
-function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentStep {
+function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentHandlingStep {
   if (!snapshot.isComplete) return wait('luxid described an instance incompletely, which may be there');
 
   const completion = endIncidents(open, 'completed', `${node.name} is empty`);
@@ -436,7 +440,10 @@ function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncid
  * Ganeti's configuration does not prove that a node is empty. Once the node is offline, no job can reach a
  * guest there.
  */
-function findRemainingGuest(name: string, { instancesSnapshot }: RepairSnapshot): IncidentStep | undefined {
+function findRemainingGuest(
+  name: string,
+  { instancesSnapshot }: RepairSnapshot,
+): IncidentHandlingStep | undefined {
   const answer = instancesSnapshot.answers.get(name);
   if (answer?.kind === 'no-reply') return wait(`${name} does not list its instances: ${answer.message}`);
 
@@ -472,7 +479,7 @@ function isBlocked({ state, diagnosis, policy }: InstanceRepairPlan): boolean {
   return state === 'failed' || state === 'unclear' || state === 'not-allowed';
 }
 
-function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident): IncidentStep {
+function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident): IncidentHandlingStep {
   const { name } = node;
   const command = answers.commands.get(formatRepairCommandId(incident));
   if (command?.kind === 'ended') {

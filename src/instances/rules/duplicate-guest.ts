@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure } from '../../env/attempt.ts';
 import type { InstanceState } from '../facts.ts';
-import { describeState, formatStopDuplicateCommand } from './health.ts';
+import { describeInstanceState, formatStopDuplicateCommand } from './health.ts';
 
 /** The facts about an instance that runs on two nodes, on one of which an administrator wants to stop it. */
 export interface DuplicateGuestFacts {
@@ -21,7 +21,9 @@ export function checkMayStopDuplicateGuest(
   { instance, primary, state, offline }: DuplicateGuestFacts,
   node: string,
 ): Attempt {
-  if (state.kind !== 'twice') return failure(`${instance} does not run twice: ${describeState(state)}`);
+  if (state.kind !== 'twice') {
+    return failure(`${instance} does not run twice: ${describeInstanceState(state)}`);
+  }
   if (!state.nodes.includes(node)) return failure(`${instance} has no copy on ${node}: ${state.because}`);
 
   // Keep the guest on its primary node if all its other processes are on offline nodes. An offline node

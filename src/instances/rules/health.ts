@@ -20,7 +20,7 @@ export const INSTANCE_STATES = [
  *
  * If the primary node seems to be off, `unknown` is shown as `down`. Repairs still wait for the fencing.
  */
-export function toShownState(state: InstanceState): InstanceState['kind'] {
+export function toInstanceStateForDisplay(state: InstanceState): InstanceState['kind'] {
   return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;
 }
 
@@ -36,7 +36,7 @@ export function isStopped({ kind }: InstanceState): boolean {
 }
 
 /** Describes a state as a clause for the administrator, such as "it is stopped". */
-export function describeState(state: InstanceState): string {
+export function describeInstanceState(state: InstanceState): string {
   switch (state.kind) {
     case 'running':
       return 'it runs';
@@ -54,7 +54,10 @@ export function describeState(state: InstanceState): string {
 }
 
 /** Whether an instance runs or was stopped on purpose, and its mirror, if any, needs no attention. */
-export function isObservedHealthy(state: InstanceState['kind'], mirror: ObservedInstance['mirror']): boolean {
+export function isInstanceObservedHealthy(
+  state: InstanceState['kind'],
+  mirror: ObservedInstance['mirror'],
+): boolean {
   if (state === 'running') return mirror === 'none' || mirror === 'in-sync';
 
   const isStoppedOnPurpose = state === 'stopped' || state === 'user-down';

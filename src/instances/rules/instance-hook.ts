@@ -50,7 +50,7 @@ export type InstanceHookDecision =
 /**
  * Decides whether our Ganeti pre-hook must call `runOpcodeSafetyGate`, the full safety check of an opcode.
  */
-export function decideIfOpcodeNeedsCheck(facts: InstanceHookFacts): InstanceHookDecision {
+export function decideIfOpcodeNeedsSafetyCheck(facts: InstanceHookFacts): InstanceHookDecision {
   const { op, instance, masterRole, isTargetGoingDown } = facts;
 
   if (op !== undefined) {

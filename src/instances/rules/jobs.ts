@@ -209,7 +209,7 @@ function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
 const MIRRORING_OPCODES = ['OP_INSTANCE_CREATE', 'OP_INSTANCE_SET_PARAMS'];
 
 /** Whether the job has begun, and may keep the lock of its instance until a resync has ended. */
-export function mayWaitForResync({ opcodes, isWaiting }: InstanceJob): boolean {
+export function mayJobHoldLockDuringResync({ opcodes, isWaiting }: InstanceJob): boolean {
   return (
     isWaiting !== true &&
     opcodes.some((id) => [...OPCODES_ENDING_WITH_RESYNC, ...MIRRORING_OPCODES].includes(id))
@@ -217,7 +217,7 @@ export function mayWaitForResync({ opcodes, isWaiting }: InstanceJob): boolean {
 }
 
 /** Groups jobs by instance name, with the oldest job first in each group. */
-export function groupByInstance<T extends Pick<InstanceJob, 'id' | 'instances'>>(
+export function groupJobsByInstance<T extends Pick<InstanceJob, 'id' | 'instances'>>(
   jobs: readonly T[],
 ): ReadonlyMap<string, readonly T[]> {
   const oldestFirst = jobs.toSorted((left, right) => left.id - right.id);

@@ -2,12 +2,6 @@
 // records of which copy is ahead.
 // See docs/internals/drbd-records.md.
 
-import {
-  type AheadRecord,
-  type DrbdCibState,
-  findAheadRecord,
-  mustRecordBeforeWritingAlone,
-} from '../../drbd/rules/ahead-records.ts';
 import { hasConnectedSinceBoot } from '../../drbd/rules/connection-history.ts';
 import {
   type Device,
@@ -17,6 +11,12 @@ import {
   isInSync,
   isResyncing,
 } from '../../drbd/rules/device.ts';
+import {
+  type DrbdCibState,
+  findNewerDataRecord,
+  mustRecordUnreplicatedWrites,
+  type NewerDataRecord,
+} from '../../drbd/rules/newer-data-records.ts';
 import { formatTime } from '../../env/format.ts';
 import type {
   DrbdDiskStateOnNode,
@@ -98,7 +98,7 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   const areBothConnected = [local, peer].every((end) => end?.device && isConnected(end.device));
   if (areBothConnected && disk === 'UpToDate') return GOOD;
 
-  const peerRecord = records && findAheadRecord(records, volume, peerNode);
+  const peerRecord = records && findNewerDataRecord(records, volume, peerNode);
   if (disk === 'Outdated' || isPeerAhead(local, peer, peerRecord)) {
     // Use the earliest known time. The mirror may have broken long before the peer was recorded as ahead, for
     // example before our fence-peer handler was enabled.
@@ -123,7 +123,7 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
 function isPeerAhead(
   local: DrbdDiskStateOnNode | undefined,
   peer: DrbdDiskStateOnNode | undefined,
-  peerRecord: AheadRecord | undefined,
+  peerRecord: NewerDataRecord | undefined,
 ): boolean {
   const isRecordedAhead = peerRecord !== undefined && !peerRecord.isGivenUp;
   const hasUnrecordedWrites = peerRecord === undefined && peer?.unrecordedSinceMs !== undefined;
@@ -156,7 +156,7 @@ interface DiskCopyFacts {
 function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   const { volume, local, records, hasPeerAnswered } = copy;
 
-  const isRecordedAhead = findAheadRecord(records, volume, facts.primary)?.isGivenUp === false;
+  const isRecordedAhead = findNewerDataRecord(records, volume, facts.primary)?.isGivenUp === false;
   if (local.device?.role === 'Primary' || isRecordedAhead) return GOOD;
 
   const hasHandler = records.siteHelper !== undefined;
@@ -172,7 +172,7 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
 
   // This primary node always stores a newer-data record in the CIB before it writes without its peer. There
   // is no such record, so the secondary copy is current.
-  if (mustRecordBeforeWritingAlone(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) {
+  if (mustRecordUnreplicatedWrites(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) {
     return GOOD;
   }
 

@@ -25,7 +25,7 @@ export function isReconcileReasonSource(source: string | undefined): boolean {
   return source?.startsWith(SOURCE_PREFIX) === true;
 }
 
-/** The state of an instance and its mirror, from which `decideMirrorJob` chooses a job. */
+/** The state of an instance and its mirror, from which `chooseJobToReconnectMirror` chooses a job. */
 export interface MirrorJobFacts
   extends Pick<ObservedInstance, 'state' | 'mirror' | 'badCopies' | 'givenUp' | 'apart'> {
   readonly primary: string;
@@ -43,7 +43,7 @@ export interface MirrorJobFacts
  * to DRBD.
  * Scenario: `a-mirror-is-connected-before-its-guest-starts-on-an-outdated-copy`.
  */
-export function decideMirrorJob(facts: MirrorJobFacts): ReconcileJobKind | undefined {
+export function chooseJobToReconnectMirror(facts: MirrorJobFacts): ReconcileJobKind | undefined {
   const { state, mirror, apart, badCopies = [], primary } = facts;
   const isRunning = state.kind === 'running';
 
@@ -95,7 +95,7 @@ const FORGET_AFTER_MS = 3_600_000;
  *
  * @param earlier The finished jobs of the same kind that did not help.
  */
-export function findRetryDelayMs(earlier: readonly InstanceJob[], nowMs: number): number {
+export function computeJobRetryBackoffMs(earlier: readonly InstanceJob[], nowMs: number): number {
   const agesMs = earlier
     .map(({ endedMs = nowMs }) => Math.abs(nowMs - endedMs))
     .filter((ageMs) => ageMs < FORGET_AFTER_MS);

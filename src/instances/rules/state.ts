@@ -4,7 +4,7 @@ import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { QemuState } from '../../ganeti/qmp.ts';
 import type {
   Guest,
-  GuestActivity,
+  GuestProcessState,
   InstanceState,
   MigrationCleanupPlan,
   NodeGuestsReport,
@@ -51,7 +51,7 @@ export interface JobThatLeftGuestPaused {
 const TRANSFER_STATUSES = ['setup', 'active', 'pre-switchover', 'device', 'cancelling', 'wait-unplug'];
 
 /** Maps QEMU's run state and migration status to an activity (qapi/run-state.json, qapi/migration.json). */
-export function toGuestActivity({ status, migration = '' }: QemuState): GuestActivity {
+export function toGuestProcessState({ status, migration = '' }: QemuState): GuestProcessState {
   if (migration.startsWith('postcopy')) return 'postcopy';
   if (status === 'inmigrate') return 'receiving';
   if (status === 'finish-migrate' || TRANSFER_STATUSES.includes(migration)) return 'sending';
@@ -284,7 +284,7 @@ export function listUnreachablePossibleHosts(facts: InstanceStateFacts): readonl
  * Scenario: `a-silent-target-of-a-migration-ends-the-protection`.
  * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
  */
-export function mayRunOnSilentNode(facts: InstanceStateFacts): boolean {
+export function mayRunOnUnresponsiveNode(facts: InstanceStateFacts): boolean {
   return listUnreachablePossibleHosts({ ...facts, guests: [] }).some(
     (node) => node !== facts.instance.primary,
   );

@@ -1,7 +1,7 @@
 // Decides how instances return to a node that had failed, and which of its old volumes may be removed.
 
 import type { MirrorState, ObservedMirror } from '../../instances/facts.ts';
-import { describeState } from '../../instances/rules/health.ts';
+import { describeInstanceState } from '../../instances/rules/health.ts';
 import { describeAcceptedDataLoss } from '../../instances/rules/mirror.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
 import { findReasonsNotToMigrateBack } from '../../placement/rules/place.ts';
@@ -9,7 +9,7 @@ import { readRepairTagState } from '../../repair/tags.ts';
 import {
   formatReplacedDrbdCopyTag,
   KEEP_VOLUMES_TAG,
-  listTagsSinceLeavingNode,
+  listTagsObsoleteOnReturnToNode,
 } from '../../state/former-node-tags.ts';
 import type { InstanceMaintenanceFacts } from './facts.ts';
 import { describeResyncs } from './resync.ts';
@@ -65,7 +65,7 @@ export interface InstanceFailbackPlan {
 export function planInstanceFailbacks(facts: InstanceFailbackFacts): readonly InstanceFailbackPlan[] {
   const { node, instances, places, bringsBack } = facts;
   const departed = instances.filter(
-    ({ tags }) => bringsBack && listTagsSinceLeavingNode(tags, node).length > 0,
+    ({ tags }) => bringsBack && listTagsObsoleteOnReturnToNode(tags, node).length > 0,
   );
   const movable = departed
     .filter((instance) => instance.primary !== node && findObstacle(instance, facts) === undefined)
@@ -112,7 +112,7 @@ function mayHaveLeftovers({ oldVolumes, tags }: FailbackInstance, node: string):
 /** Returns what has to end before any step is taken for the instance. */
 function findWait(instance: FailbackInstance, isReturning: boolean): string | undefined {
   const { state, mirror, tags } = instance;
-  if (state.kind === 'busy' || state.kind === 'interrupted') return describeState(state);
+  if (state.kind === 'busy' || state.kind === 'interrupted') return describeInstanceState(state);
 
   // If the instance is down and being repaired, wait. The repair is about to start it on the readmitted node.
   // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
@@ -159,7 +159,7 @@ function findDoubtAboutVolumes(
     return 'no repair has recorded that it made a new copy of them';
   }
 
-  if (state.kind !== 'running') return describeState(state);
+  if (state.kind !== 'running') return describeInstanceState(state);
   return mirror === 'in-sync' ? undefined : 'it does not have two other copies that are in sync';
 }
 
@@ -170,12 +170,12 @@ function planMovesHome(
 ): PlanPart {
   const { storage, state, primary, secondary, mirror, tags } = instance;
   const { node } = facts;
-  const untag = { kind: 'untag', tags: listTagsSinceLeavingNode(tags, node) } as const;
+  const untag = { kind: 'untag', tags: listTagsObsoleteOnReturnToNode(tags, node) } as const;
 
   if (primary === node) {
     const isSettled = state.kind === 'running' || state.kind === 'stopped' || state.kind === 'user-down';
     if (isSettled) return { steps: [untag], left: [] };
-    return { steps: [], left: [`is back, but ${describeState(state)}`] };
+    return { steps: [], left: [`is back, but ${describeInstanceState(state)}`] };
   }
 
   const obstacle = findObstacle(instance, facts) ?? objection;
@@ -199,7 +199,7 @@ function findObstacle(
 
   // A mirrored instance has to be running, because only a mirror in use shows whether it is in sync.
   const isMovable = state.kind === 'running' || (state.kind === 'stopped' && storage === 'shared');
-  if (!isMovable) return describeState(state);
+  if (!isMovable) return describeInstanceState(state);
 
   if (instance.givenUp?.node === node) {
     return `${describeAcceptedDataLoss(instance.givenUp)}. See: gnt-ha status --all`;

@@ -1,7 +1,7 @@
 // Plans where the instances of a node go during its maintenance, and how they return afterwards.
 
 import { isStopped } from '../../instances/rules/health.ts';
-import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
+import type { PlacementFacts, PlacementRequest, PlacementResult } from '../../placement/facts.ts';
 import { breaksInstancePolicy, describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { findReasonsNotToMigrateBack, placeInstances } from '../../placement/rules/place.ts';
 import type {
@@ -63,13 +63,13 @@ export function planMovesOffNode(facts: MaintenanceFacts): DeparturePlan {
     if (hasTargetNode(placement) || mayStop) {
       moves.push(planDeparture(instance, placement, places));
     } else {
-      left.push(`${instance.name} (${explainNoMigration(instance, placement, places)})`);
+      left.push(`${instance.name} (${explainWhyInstanceCannotMigrate(instance, placement, places)})`);
     }
   }
   return { moves, left };
 }
 
-function hasTargetNode(placement: Placement | undefined): boolean {
+function hasTargetNode(placement: PlacementResult | undefined): boolean {
   return placement?.kind === 'fits' && placement.node !== undefined;
 }
 
@@ -78,7 +78,7 @@ function hasTargetNode(placement: Placement | undefined): boolean {
  */
 function planDeparture(
   instance: InstanceMaintenanceFacts,
-  placement: Placement | undefined,
+  placement: PlacementResult | undefined,
   places: PlacementFacts,
 ): InstanceMove {
   const { name, storage, primary, tags } = instance;
@@ -100,7 +100,11 @@ function planDeparture(
     remove: findTemporaryMoveTags(tags).filter((tag) => !set.includes(tag)),
   };
   if (place?.node === undefined) {
-    return { ...move, kind: 'stop', text: `stops (${explainNoMigration(instance, placement, places)})` };
+    return {
+      ...move,
+      kind: 'stop',
+      text: `stops (${explainWhyInstanceCannotMigrate(instance, placement, places)})`,
+    };
   }
 
   const caveat =
@@ -109,9 +113,9 @@ function planDeparture(
 }
 
 /** Returns why the instance cannot migrate. */
-export function explainNoMigration(
+export function explainWhyInstanceCannotMigrate(
   { storage, secondary }: InstanceMaintenanceFacts,
-  placement: Placement | undefined,
+  placement: PlacementResult | undefined,
   { targets }: PlacementFacts,
 ): string {
   if (storage === 'mirrored' && !targets.some(({ name }) => name === secondary)) {
@@ -123,7 +127,7 @@ export function explainNoMigration(
 /**
  * Plans the moves that undo a maintenance: migrations back to the node, restarts, and reconnected mirrors.
  */
-export function planMovesBack({
+export function planMovesBackToNode({
   node,
   places,
   instances,

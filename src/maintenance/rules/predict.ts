@@ -2,9 +2,9 @@
 
 import { DONE, type Failure, failure } from '../../env/attempt.ts';
 import { placeInstances } from '../../placement/rules/place.ts';
-import { MAINTENANCE_TAG, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
+import { FENCING_REHEARSAL_TAG, MAINTENANCE_TAG } from '../../state/maintenance-tags.ts';
 import type { InstanceMove, MaintenanceFacts, NodeUnderMaintenance } from './facts.ts';
-import { explainNoMigration, listMigrationRequests } from './moves.ts';
+import { explainWhyInstanceCannotMigrate, listMigrationRequests } from './moves.ts';
 import { decideEnterMaintenance, type MaintenanceStep } from './steps.ts';
 
 /** The predicted course of a maintenance. */
@@ -101,7 +101,7 @@ export function predictFactsAfterStep(facts: MaintenanceFacts, step: Maintenance
     case 'unmark':
       return after({ tags: [] });
     case 'end-rehearsal':
-      return after({ tags: node.tags.filter((tag) => tag !== REHEARSAL_TAG) });
+      return after({ tags: node.tags.filter((tag) => tag !== FENCING_REHEARSAL_TAG) });
     case 'undrain':
       return after({ drained: false });
     case 'standby':
@@ -133,7 +133,7 @@ function predictMoves(facts: MaintenanceFacts, moves: readonly InstanceMove[]): 
     } else if (placement?.kind === 'no-place') {
       // Remember that no node has room for this instance. The simulation does not track the memory that moved
       // instances use, so its next round would wrongly find room.
-      settled.set(instance.name, failure(explainNoMigration(instance, placement, places)));
+      settled.set(instance.name, failure(explainWhyInstanceCannotMigrate(instance, placement, places)));
     }
   }
 

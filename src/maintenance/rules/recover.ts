@@ -1,13 +1,13 @@
 // Decides whether `gnt-ha recover` may confirm that nodes are off, before anything is changed.
 
-import { findNode, withAssumedState } from '../../cluster/rules/node.ts';
+import { copyNodeWithSimulatedState, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState, hasNodeStateReason } from '../../cluster/rules/node-state.ts';
 import { describeDrainedQueue, listReducedHaWarnings } from '../../cluster/rules/protection.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { failure, type Result } from '../../env/attempt.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
-import { buildOfflineDecisionFacts, decideOffline } from '../../nodes/rules/offline.ts';
+import { buildMarkOfflineFacts, decideWhetherToMarkOffline } from '../../nodes/rules/offline.ts';
 import {
   describeNodeNotMarkedOffline,
   describeNoMasterSuccessor,
@@ -145,7 +145,7 @@ function listLaterObstacles(nodes: readonly string[], facts: DeadNodeRecoveryFac
   const { snapshot } = facts;
   const states = snapshot.cluster.states.map((state) =>
     nodes.includes(state.node)
-      ? withAssumedState(state, 'fenced', `${state.node} would count as fenced`)
+      ? copyNodeWithSimulatedState(state, 'fenced', `${state.node} would count as fenced`)
       : state,
   );
   const after = { ...snapshot, cluster: { ...snapshot.cluster, states } };
@@ -157,7 +157,7 @@ function listLaterObstacles(nodes: readonly string[], facts: DeadNodeRecoveryFac
   );
   if (nextMaster.kind === 'failed') return [nextMaster.message];
 
-  return decideOffline({ ...buildOfflineDecisionFacts(after, states), master: nextMaster.value })
+  return decideWhetherToMarkOffline({ ...buildMarkOfflineFacts(after, states), master: nextMaster.value })
     .filter((decision) => decision.kind === 'blocked')
     .filter(({ node }) => nodes.includes(node))
     .map((decision) => formatProblemForTerminal(describeNodeNotMarkedOffline(decision, after.cluster)));

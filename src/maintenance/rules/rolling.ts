@@ -6,12 +6,12 @@ import type { NodeUnderMaintenance } from './facts.ts';
 import { formatRollingMaintenanceTag } from './tags.ts';
 
 /** Returns the tag which records that the rolling maintenance `run` has finished a node at this time. */
-export function formatRollingDoneTag(run: string, nowMs: number): string {
+export function formatRollingMaintenanceDoneTag(run: string, nowMs: number): string {
   return `${ROLLING_DONE_TAG_PREFIX}${run}:${Math.floor(nowMs / 1_000)}`;
 }
 
 /** Returns the node's tags which say that the rolling maintenance `run` has finished it. */
-export function findRollingDoneTags(tags: readonly string[], run: string): readonly string[] {
+export function findRollingMaintenanceDoneTags(tags: readonly string[], run: string): readonly string[] {
   return tags.filter((tag) => tag.startsWith(`${ROLLING_DONE_TAG_PREFIX}${run}:`));
 }
 
@@ -27,7 +27,7 @@ export function isRollingMaintenanceAbandoned(
   nowMs: number,
 ): boolean {
   const finishedSeconds = nodes
-    .flatMap(({ tags }) => findRollingDoneTags(tags, run))
+    .flatMap(({ tags }) => findRollingMaintenanceDoneTags(tags, run))
     .map((tag) => Number(tag.split(':').at(-1)));
   if (finishedSeconds.length === 0) return false;
 
@@ -79,7 +79,7 @@ export function chooseNextNode(nodes: readonly RollingMaintenanceNode[], run: st
     };
   }
 
-  const remaining = nodes.filter(({ tags }) => findRollingDoneTags(tags, run).length === 0);
+  const remaining = nodes.filter(({ tags }) => findRollingMaintenanceDoneTags(tags, run).length === 0);
   const node = remaining.find(({ isMaster }) => !isMaster) ?? remaining[0];
   return node === undefined ? { kind: 'all-done' } : { kind: 'next', node };
 }

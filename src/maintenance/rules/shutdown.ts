@@ -36,7 +36,7 @@ export interface ShutdownDecision {
  * - The instances must have migrated, if that is configured.
  * Scenario: `the-master-role-moves-before-a-plain-reboot`.
  */
-export function decideShutdownWait({
+export function decideWhetherShutdownMustWait({
   standstill,
   hasAgents,
   master,
@@ -57,7 +57,7 @@ export function decideShutdownWait({
  *
  * The primary's disk must be UpToDate. Otherwise its guest depends on the copy on this node.
  */
-export function listDisconnectableMinors(devices: readonly Device[]): readonly number[] {
+export function listDrbdMinorsSafeToDisconnect(devices: readonly Device[]): readonly number[] {
   return devices
     .filter(
       ({ role, peerRole, peerDisk }) =>

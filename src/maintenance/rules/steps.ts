@@ -2,9 +2,9 @@
 
 import { parenthesize } from '../../env/format.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import { describeState } from '../../instances/rules/health.ts';
+import { describeInstanceState } from '../../instances/rules/health.ts';
 import { describeUnusableDrbdCopy, findUnusableDrbdCopy } from '../../instances/rules/mirror.ts';
-import { adviseOnRefusal } from '../../permissions/rules/context.ts';
+import { adviseOnPermissionRefusal } from '../../permissions/rules/context.ts';
 import { MASTER_MOVE_REFUSED_MESSAGE } from '../../permissions/rules/observe-only.ts';
 import {
   findPermissionRefusal,
@@ -14,8 +14,8 @@ import {
 import { formatRemedy } from '../../problems/remedy.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
+  FENCING_REHEARSAL_TAG,
   isInMaintenance,
-  REHEARSAL_TAG,
   SHUTDOWN_TAG,
   WAS_DRAINED_TAG,
   WAS_STANDBY_TAG,
@@ -26,7 +26,7 @@ import type {
   MaintenanceFacts,
   NodeUnderMaintenance,
 } from './facts.ts';
-import { planMovesBack, planMovesOffNode } from './moves.ts';
+import { planMovesBackToNode, planMovesOffNode } from './moves.ts';
 import { describeResyncs } from './resync.ts';
 import { formatInstanceStoppedTag, formatRollingMaintenanceTag, parseTemporaryMoveTags } from './tags.ts';
 
@@ -43,7 +43,7 @@ export function isInstanceOnOrMovedFromNode(
  * - The queue is drained.
  * - An unfinished job concerns a node or an instance in `names`.
  */
-export function describeJobQueueWait(
+export function explainWaitForJobQueue(
   names: readonly string[],
   jobs: readonly UnfinishedJob[],
   queueDrained: boolean,
@@ -160,7 +160,7 @@ function refuseOrWait(refusal: PermissionRefusal, { tags, isMaster }: NodeUnderM
   const isRefused = (isReplaced || isPausedAtStart) && !refusal.isUnknown;
   return {
     kind: isRefused ? 'refuse' : 'wait',
-    text: `${refusal.text}. ${formatRemedy(adviseOnRefusal(refusal))}`,
+    text: `${refusal.text}. ${formatRemedy(adviseOnPermissionRefusal(refusal))}`,
   };
 }
 
@@ -190,7 +190,7 @@ function findWait(instances: readonly InstanceMaintenanceFacts[]): MaintenanceSt
   const { name, state } = busy;
   const remedy =
     state.kind === 'interrupted' ? `. If the maintenance daemon does not fix it: gnt-ha repair ${name}` : '';
-  return { kind: 'wait', text: `${name}: ${describeState(state)}${remedy}` };
+  return { kind: 'wait', text: `${name}: ${describeInstanceState(state)}${remedy}` };
 }
 
 /**
@@ -216,7 +216,7 @@ function findUnsettledDeparture({ node, instances, settled }: MaintenanceFacts):
   for (const instance of concerned) {
     const { name, state } = instance;
     const isDownAfterMove = state.kind === 'down' && settled.has(name);
-    if (isInDoubt(instance) || isDownAfterMove) doubts.push(`${name}: ${describeState(state)}`);
+    if (isInDoubt(instance) || isDownAfterMove) doubts.push(`${name}: ${describeInstanceState(state)}`);
   }
 
   const known = new Set(instances.map(({ name }) => name));
@@ -298,7 +298,7 @@ export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep
 
   // Remove the tag of a fencing rehearsal first. While the node has that tag, a real failure would be taken
   // for the test, and its instances would not be repaired.
-  if (tags.includes(REHEARSAL_TAG)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
+  if (tags.includes(FENCING_REHEARSAL_TAG)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
 
   const refusal = findPermissionRefusal(situation, 'drain');
@@ -319,7 +319,7 @@ function decideRestore({ standby, drained, tags }: NodeUnderMaintenance): Mainte
 
 /** Returns the moves back to the node that can start now, or a wait for the resyncs that delay the rest. */
 function decideMovesBack(facts: MaintenanceFacts): MaintenanceStep | undefined {
-  const planned = planMovesBack(facts);
+  const planned = planMovesBackToNode(facts);
   const migrating = new Set(planned.filter(({ kind }) => kind === 'migrate').map(({ instance }) => instance));
   const delayed = facts.instances.filter(
     ({ name, resyncPercent }) => migrating.has(name) && resyncPercent !== undefined,
@@ -340,7 +340,7 @@ function decideMovesBack(facts: MaintenanceFacts): MaintenanceStep | undefined {
  */
 function isWaitingInVain({ situation, node }: MaintenanceFacts): boolean {
   const isPartOfRun = node.tags.some(
-    (tag) => tag === REHEARSAL_TAG || tag.startsWith(formatRollingMaintenanceTag('rolling', '')),
+    (tag) => tag === FENCING_REHEARSAL_TAG || tag.startsWith(formatRollingMaintenanceTag('rolling', '')),
   );
   return !isPartOfRun && predictPermissionRefusal(situation, 'standby')?.kind === 'maintenance-mode';
 }
@@ -359,7 +359,7 @@ function decideEnd({ node, instances, settled }: MaintenanceFacts): MaintenanceS
     if (attempt.kind === 'failed') left.push(`${name} (${attempt.message})`);
   }
   for (const { name, state } of away.filter(isInDoubt)) {
-    if (!settled.has(name)) left.push(`${name} (${describeState(state)})`);
+    if (!settled.has(name)) left.push(`${name} (${describeInstanceState(state)})`);
   }
 
   // Keep the node's maintenance tag until all instances are back, so that running the command again retries

@@ -10,7 +10,7 @@ import { findNode } from '../../cluster/rules/node.ts';
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { findNodesWithState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { describeSuccessorObstacles, type MasterSuccessors } from '../../cluster/rules/successors.ts';
-import { canWinVote } from '../../cluster/rules/votes.ts';
+import { hasEnoughNodesForMasterVote } from '../../cluster/rules/votes.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { filterVotersForNewMaster } from './no-voting.ts';
@@ -40,7 +40,7 @@ const MAX_NODES = 3;
  * What a master with a local fault does about its role: nothing yet, keep it anyway, or offer it to other
  * nodes.
  */
-export type HandoverDecision =
+export type MasterHandoverDecision =
   | { readonly kind: 'wait' }
   | { readonly kind: 'stay'; readonly problem: Problem }
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
@@ -53,7 +53,10 @@ type HandoverFacts = Pick<NodesSnapshot, 'cluster' | 'ssconf' | 'nowMs'> &
  *
  * @param successors The possible successors, or null if Pacemaker does not manage the role.
  */
-export function decideHandover(facts: HandoverFacts, successors: MasterSuccessors | null): HandoverDecision {
+export function decideMasterHandover(
+  facts: HandoverFacts,
+  successors: MasterSuccessors | null,
+): MasterHandoverDecision {
   const { cluster, ssconf, nowMs } = facts;
   const { masterNode } = ssconf;
   const sick = readHostFaultAttribute(findNode(cluster, masterNode).pacemaker);
@@ -63,9 +66,9 @@ export function decideHandover(facts: HandoverFacts, successors: MasterSuccessor
   const isOfferOpen = others.some(({ pacemaker }) => readMasterHandoverAttribute(pacemaker)?.word === 'open');
   if (isOfferOpen) return { kind: 'wait' };
 
-  const stay = (why: string): HandoverDecision => ({
+  const stay = (why: string): MasterHandoverDecision => ({
     kind: 'stay',
-    problem: describeBlockedHandover(masterNode, why),
+    problem: explainBlockedMasterHandover(masterNode, why),
   });
   if (successors === null) return stay('Pacemaker does not manage the role');
 
@@ -105,7 +108,7 @@ function findHandoverObstacle(
   // is up.
   // Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
   const voters = filterVotersForNewMaster([...findNodesWithState(cluster, 'member')], cluster, ssconf);
-  if (!canWinVote(ssconf.nodeList.length, voters.size)) {
+  if (!hasEnoughNodesForMasterVote(ssconf.nodeList.length, voters.size)) {
     return "too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote";
   }
 
@@ -121,7 +124,7 @@ function findHandoverObstacle(
 }
 
 /** Returns the problem to report when a master with a local fault cannot hand its role over. */
-export function describeBlockedHandover(master: string, why: string): Problem {
+export function explainBlockedMasterHandover(master: string, why: string): Problem {
   const text = `${master} cannot do the work of the master, but keeps the role: ${why}.`;
   return { code: Reason.masterFault, node: master, text };
 }
@@ -146,12 +149,12 @@ export function listHostFaultProblems(
     problems.push({ code: Reason.diskUnwritable, node, cause: directory, text, isPublic: true });
   }
 
-  const decision = decideHandover(facts, successors);
+  const decision = decideMasterHandover(facts, successors);
   const runningJob = facts.ganeti?.jobs.find(({ status }) => status !== 'queued');
   if (decision.kind === 'stay') {
     problems.push(decision.problem);
   } else if (decision.kind === 'offer' && decision.waitsForJobs && runningJob !== undefined) {
-    problems.push(describeBlockedHandover(facts.ssconf.masterNode, `job ${runningJob.id} has to end`));
+    problems.push(explainBlockedMasterHandover(facts.ssconf.masterNode, `job ${runningJob.id} has to end`));
   }
 
   return problems;

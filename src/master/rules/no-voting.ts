@@ -1,18 +1,18 @@
 // When luxid and wconfd need to start without Ganeti's vote, and when they may.
 
-import { hasGivenWayToMaster } from '../../cluster/rules/config-forks.ts';
+import { hasAcceptedMasterAndRunsNoGuests } from '../../cluster/rules/config-forks.ts';
 import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attributes.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
-  canWinVote,
   describeVotesForOtherMaster,
   excludeNodes,
   findMasterNamedByNoded,
   findNewestConfiguration,
+  hasEnoughNodesForMasterVote,
   type PeerConfdAnswer,
-  type PeerQuestion,
   type PeerRepliesWithOwnSerial,
+  type WhoIsMasterQuery,
 } from '../../cluster/rules/votes.ts';
 import type { MasterNameAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
@@ -57,7 +57,7 @@ export function decideNoVoting(
   const members = cluster.states.filter(({ state }) => state === 'member').map(({ node }) => node);
   const voters = filterVotersForNewMaster([me, ...excludeNodes(members, ...outdated)], cluster, ssconf, me);
   const nodeCount = ssconf.nodeList.length;
-  if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
+  if (hasEnoughNodesForMasterVote(nodeCount, voters.size)) return { kind: 'not-needed' };
 
   const nonVoters = members.filter((node) => !voters.has(node));
   const excuses = nonVoters.map((node) => `${node} ${explainMissingVote(node, ssconf, outdated)}`);
@@ -87,7 +87,7 @@ export function decideNoVoting(
   // configuration has diverged, so their noded would reject this node's certificate.
   // Scenario: `the-working-master-of-a-fork-can-restart-its-daemons`.
   const toAsk = nonVoters.filter(
-    (node) => !hasGivenWayToMaster(findNode(cluster, node), me, ssconf.masterNode),
+    (node) => !hasAcceptedMasterAndRunsNoGuests(findNode(cluster, node), me, ssconf.masterNode),
   );
   const unwritable = toAsk.filter((node) => !canStoreName(cluster, node));
   const living = new Set([me, ...members]);
@@ -184,7 +184,7 @@ export function listNonVotersToQuery(proposal: PreliminaryNoVotingDecision): rea
 }
 
 /** Returns the ConfD and noded queries that look for a second master before `--no-voting` is used. */
-export function listQueriesForNonVoters(proposal: PreliminaryNoVotingDecision): readonly PeerQuestion[] {
+export function listQueriesForNonVoters(proposal: PreliminaryNoVotingDecision): readonly WhoIsMasterQuery[] {
   if (proposal.kind !== 'needed') {
     return [];
   }
@@ -382,7 +382,7 @@ function findPossibleWinner(
 
   for (const [rival = me, group] of Map.groupBy(stuck, masterNamedIn)) {
     const voters = group.map(({ peer }) => peer).filter((peer) => peer !== rival);
-    if (rival !== me && canWinVote(ssconf.nodeList.length, voters.length + 1)) {
+    if (rival !== me && hasEnoughNodesForMasterVote(ssconf.nodeList.length, voters.length + 1)) {
       return {
         code: Reason.oldMasterMayRun,
         what: `${rival} would win Ganeti's vote when it boots: ${describeVotesForOtherMaster({ by: voters, master: rival })} as master`,

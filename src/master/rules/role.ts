@@ -1,18 +1,18 @@
 // The types shared by the rules for the master role: their input facts, this node's status, and stop actions.
 
-import type { MissingMasterParts } from '../../cluster/own-daemons.ts';
+import type { FailedMasterServices } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
 import type {
-  PeerQuestion,
   PeerRepliesWithOwnSerial,
   VotesForOtherMaster,
+  WhoIsMasterQuery,
 } from '../../cluster/rules/votes.ts';
 import type { Result } from '../../env/attempt.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
 import type { MasterServicesToStop } from '../../permissions/master-daemons.ts';
-import { buildPermissionContext, type PermissionContextFrom } from '../../permissions/rules/context.ts';
+import { buildPermissionContext, type PermissionContextFromFacts } from '../../permissions/rules/context.ts';
 import type { MasterRoleRunState } from '../../state/run-state.ts';
 
 /** This node's name in Ganeti, and its copy of ssconf. */
@@ -72,7 +72,7 @@ export interface OnDemandRoleFacts {
   readonly addresses: readonly string[];
   readonly quorum: QuorumAnswer;
   readonly cluster: ClusterSnapshot;
-  readonly parts: MissingMasterParts;
+  readonly parts: FailedMasterServices;
   /** The role of this node in the newest configuration of the other candidates. */
   readonly ownRole: Pick<PeerRepliesWithOwnSerial, 'role' | 'mySerial'>;
   /** The answers of ConfD on the other master candidates. */
@@ -98,7 +98,7 @@ export type MissingRoleFactRequest =
   | { readonly missing: Exclude<keyof OnDemandRoleFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
   | { readonly missing: 'quorum'; readonly timeoutMs: number }
   | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
-  | { readonly missing: PollName; readonly ssconf: Ssconf; readonly questions: readonly PeerQuestion[] };
+  | { readonly missing: PollName; readonly ssconf: Ssconf; readonly questions: readonly WhoIsMasterQuery[] };
 
 type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors' | 'outdatedVoters' | 'ownRole';
 
@@ -140,7 +140,7 @@ export type OwnMasterStatus = (MasterStatus & OwnNodeIdentity) | OwnIdentityLook
 export function permissionContextFromRoleFacts({
   clusterTags,
   cluster,
-}: RoleFacts): PermissionContextFrom<'cluster'> {
+}: RoleFacts): PermissionContextFromFacts<'cluster'> {
   return buildPermissionContext('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
 }
 

@@ -1,7 +1,7 @@
 // The promotion score: how suitable this node is as the next master.
 
 /** The facts behind the promotion score. */
-export interface CandidacyFacts {
+export interface MasterEligibilityFacts {
   /** Whether this node is a master candidate, and neither drained nor offline. */
   readonly isCandidate: boolean;
   /** Whether ssconf still names this node as master, so that no other node has taken the role since. */
@@ -33,7 +33,7 @@ const PREVIOUS_MASTER_BONUS = 10;
  * A node with an older configuration or an unknown serial gets a small score, as a last resort. That is safe:
  * `promote` fails if any reachable node has a newer configuration.
  */
-export function computePromotionScore(candidacy: CandidacyFacts): number | undefined {
+export function computePromotionScore(candidacy: MasterEligibilityFacts): number | undefined {
   const { isCandidate, wasMaster, mySerial, newestOther, isHealthy } = candidacy;
   if (!isCandidate) return undefined;
   if (mySerial === undefined) return UNKNOWN_SERIAL_SCORE;

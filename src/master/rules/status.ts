@@ -1,16 +1,16 @@
 // Whether this node is really the master, by ssconf, luxid and the answers of other nodes.
 
 import {
-  canWinVote,
-  checkPeerAgreement,
+  checkPeersAgreeOnMaster,
   excludeNodes,
   findHighestSerialReport,
   findMajorityMaster,
   findMasterNamedByNoded,
   findNewerConfigurations,
+  hasEnoughNodesForMasterVote,
   isOfflineInNewerConfig,
   listPeerNames,
-  type PeerAgreement,
+  type PeerAgreementOnMaster,
   type PeerRepliesWithOwnSerial,
   type VotesForOtherMaster,
 } from '../../cluster/rules/votes.ts';
@@ -82,10 +82,10 @@ export function wouldProbeReportRoleActive(role: OwnMasterStatus): role is Maste
  * - Too few nodes are online to win Ganeti's vote.
  * Scenario: `the-survivor-of-two-nodes-gets-its-luxid-back-after-a-boot`.
  */
-export function needsStartAfterBoot(ssconf: Ssconf, hasDaemons: boolean): boolean {
+export function needsMasterStartAfterBoot(ssconf: Ssconf, hasDaemons: boolean): boolean {
   const { masterCandidates, nodeList, offlineNodes } = ssconf;
   const isSoleCandidate = masterCandidates.length <= 1;
-  const hasEnoughVoters = canWinVote(nodeList.length, nodeList.length - offlineNodes.length);
+  const hasEnoughVoters = hasEnoughNodesForMasterVote(nodeList.length, nodeList.length - offlineNodes.length);
 
   return !hasDaemons && (isSoleCandidate || !hasEnoughVoters);
 }
@@ -125,7 +125,7 @@ export function decideMasterStatus(
   }
 
   if (candidates === undefined) return requestPollOfCandidates(self);
-  const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
+  const agreement = checkPeersAgreeOnMaster({ me, ssconfMaster: me, ...candidates });
 
   // All candidates in the local ssconf may have missed a master failover. So also ask the other nodes, which
   // may have become candidates since. A running luxid makes that query unnecessary: it has won Ganeti's vote.
@@ -145,7 +145,7 @@ export function decideMasterStatus(
 function decideUnconfirmed(
   facts: RoleFacts,
   self: OwnNodeIdentity,
-  agreement: PeerAgreement,
+  agreement: PeerAgreementOnMaster,
   isThorough: boolean,
 ): MasterStatus | MissingRoleFactRequest {
   const { luxid } = facts;
@@ -160,7 +160,7 @@ function decideUnconfirmed(
   return { kind: 'doubtful', message: `${describeUndecided(agreement)}, and ${luxidText}` };
 }
 
-function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgreement): string {
+function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgreementOnMaster): string {
   if (unresponsive.length > 0) return `no answer from ${unresponsive.join(', ')}`;
 
   // The `+ 1` is this node's vote for itself.
@@ -234,7 +234,7 @@ function checkRecentCandidates(
 function checkContradiction(
   facts: RoleFacts,
   self: OwnNodeIdentity,
-  agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
+  agreement: Extract<PeerAgreementOnMaster, { kind: 'contradicted' }>,
   luxidWorks: boolean,
 ): MasterStatus | MissingRoleFactRequest {
   const { by, master } = agreement;
@@ -272,7 +272,7 @@ function checkContradiction(
 function checkLuxid(
   { allNodes }: RoleFacts,
   self: OwnNodeIdentity,
-  agreement: PeerAgreement,
+  agreement: PeerAgreementOnMaster,
 ): MasterStatus | MissingRoleFactRequest {
   if (allNodes === undefined) return requestPollOfAllNodes(self);
 
@@ -304,7 +304,7 @@ function checkLuxid(
  * Serials are not compared, because some votes come from noded, which reports no serial.
  */
 function findOtherMajority(
-  { unresponsive, confirming, contradicting }: PeerAgreement,
+  { unresponsive, confirming, contradicting }: PeerAgreementOnMaster,
   allNodes: PeerRepliesWithOwnSerial,
   masterNode: string,
 ): VotesForOtherMaster | undefined {

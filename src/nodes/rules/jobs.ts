@@ -2,7 +2,7 @@
 
 import type { GanetiSnapshot, NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { LogEntry, LogEntryOf, NodeJobPurpose, NodeStateEvidence } from '../../state/event-log.ts';
+import type { LogEntry, LogEntryOfKind, NodeJobPurpose, NodeStateEvidence } from '../../state/event-log.ts';
 import type { NodeMarkedOfflineEvent } from './offline-limit.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
@@ -41,14 +41,16 @@ export function listEndedJobs(
   entries: readonly LogEntry[],
   node: string,
   purpose: NodeJobPurpose,
-): readonly LogEntryOf<'job-ended'>[] {
+): readonly LogEntryOfKind<'job-ended'>[] {
   return entries
     .filter((entry) => entry.event === 'job-ended')
     .filter((entry) => entry.node === node && entry.what === purpose);
 }
 
 /** Returns the nodes that this host has asked Ganeti to mark offline, and when. */
-export function listSubmittedOfflineJobs(entries: readonly LogEntry[]): readonly NodeMarkedOfflineEvent[] {
+export function listSubmittedMarkOfflineJobs(
+  entries: readonly LogEntry[],
+): readonly NodeMarkedOfflineEvent[] {
   return entries
     .filter((entry) => entry.event === 'offline-submitted')
     .map(({ node, at }) => ({ node, atMs: at }));
@@ -63,21 +65,21 @@ const FIRST_RETRY_MS = 30_000;
 const MAX_RETRY_MS = 15 * 60_000;
 
 /** The next attempt to mark a node offline, after a failed job. */
-export interface ScheduledOfflineRetry {
+export interface ScheduledMarkOfflineRetry {
   readonly node: string;
   /** When the next attempt is due, in milliseconds since the epoch. */
   readonly againMs: number;
 }
 
 /** Returns the nodes whose offline job has failed, and whose next attempt is not due yet. */
-export function findScheduledOfflineRetries(
+export function findScheduledMarkOfflineRetries(
   entries: readonly LogEntry[],
   nodes: readonly string[],
   nowMs: number,
-): readonly ScheduledOfflineRetry[] {
-  const retries: ScheduledOfflineRetry[] = [];
+): readonly ScheduledMarkOfflineRetry[] {
+  const retries: ScheduledMarkOfflineRetry[] = [];
   for (const node of nodes) {
-    const failed = findLastFailedOfflineJob(entries, node);
+    const failed = findLastFailedMarkOfflineJob(entries, node);
     if (failed === undefined) continue;
 
     const ended = listEndedJobs(entries, node, 'offline');
@@ -92,10 +94,10 @@ export function findScheduledOfflineRetries(
 }
 
 /** Returns the last failed offline job of the node, or undefined if another one was submitted since. */
-export function findLastFailedOfflineJob(
+export function findLastFailedMarkOfflineJob(
   entries: readonly LogEntry[],
   node: string,
-): LogEntryOf<'job-ended'> | undefined {
+): LogEntryOfKind<'job-ended'> | undefined {
   const submitted = entries.findLastIndex(
     (entry) => entry.event === 'offline-submitted' && entry.node === node,
   );
@@ -168,7 +170,7 @@ export function listOverdueJobs(
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
 /** A logged decision of this host to submit an offline job. */
-type DecisionWithEvidence = LogEntryOf<'decided'> & { readonly evidence: readonly NodeStateEvidence[] };
+type DecisionWithEvidence = LogEntryOfKind<'decided'> & { readonly evidence: readonly NodeStateEvidence[] };
 
 /**
  * Returns the logged decisions to mark a node offline for which no job was logged. Either the agent was
@@ -177,7 +179,7 @@ type DecisionWithEvidence = LogEntryOf<'decided'> & { readonly evidence: readonl
  * A decision without `evidence` is skipped. It only notes that another user's job is marking the node
  * offline.
  */
-export function findOfflineDecisionsWithoutJob(
+export function findMarkOfflineDecisionsWithoutJob(
   entries: readonly LogEntry[],
   nowMs: number,
 ): readonly DecisionWithEvidence[] {
@@ -209,7 +211,7 @@ const POWER_WINDOW_MS = 5 * 60 * 1000;
  * Returns the recent jobs that mark a node offline, for nodes that have no power-off job yet. Failed jobs are
  * left out.
  */
-export function findOfflineJobsAwaitingPowerOff(
+export function findMarkOfflineJobsWithoutPowerOff(
   entries: readonly LogEntry[],
   nowMs: number,
 ): readonly PendingJob[] {
@@ -227,6 +229,9 @@ export function findOfflineJobsAwaitingPowerOff(
 }
 
 /** Whether the job would mark offline or power off a node that has since rejoined the cluster. */
-export function isJobAgainstRejoinedNode({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
+export function wouldJobTakeDownRejoinedNode(
+  { what, node }: PendingJob,
+  members: ReadonlySet<string>,
+): boolean {
   return (what === 'offline' || what === 'poweroff') && members.has(node);
 }

@@ -1,7 +1,7 @@
 // The offline limit: how many nodes may be marked offline, and the cooldown after a mass failure.
 
 import { OFFLINE_LIMIT_WINDOW_MS, type OfflineNodeLimit } from '../../cluster/rules/pass-settings.ts';
-import type { LogEntry, LogEntryOf, LogEvent } from '../../state/event-log.ts';
+import type { LogEntry, LogEntryOfKind, LogEvent } from '../../state/event-log.ts';
 
 /** A node that was marked offline, and when, in milliseconds since the epoch. */
 export interface NodeMarkedOfflineEvent {
@@ -71,7 +71,7 @@ export function findMassFailureCooldownEnd(
   return Math.abs(nowMs - massFailure.atMs) < cooldownMs ? massFailure.atMs + cooldownMs : undefined;
 }
 
-/** The fields of an `OfflineDecision` that are needed to detect a mass failure. */
+/** The fields of an `MarkOfflineDecision` that are needed to detect a mass failure. */
 type Decision =
   | { readonly kind: 'blocked'; readonly node: string; readonly rule: string }
   | { readonly kind: 'offline' | 'nothing' };
@@ -143,6 +143,6 @@ export function buildMassFailureLogEvent(
   return { event: 'mass-failure', state: after.kind, blocked };
 }
 
-function lastMassFailureEntry(entries: readonly LogEntry[]): LogEntryOf<'mass-failure'> | undefined {
+function lastMassFailureEntry(entries: readonly LogEntry[]): LogEntryOfKind<'mass-failure'> | undefined {
   return entries.findLast((entry) => entry.event === 'mass-failure');
 }

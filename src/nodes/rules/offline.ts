@@ -8,21 +8,21 @@ import {
 import { OFFLINE_LIMIT_WINDOW_MS, type OfflineNodeLimit } from '../../cluster/rules/pass-settings.ts';
 import { type NodesSnapshot, permissionContextFromSnapshot } from '../../cluster/rules/snapshot.ts';
 import { formatTimeOfDay } from '../../env/format.ts';
-import type { PermissionContextFrom } from '../../permissions/rules/context.ts';
+import type { PermissionContextFromFacts } from '../../permissions/rules/context.ts';
 import { type AdminOverrides, listNodesExemptFromOfflineLimit } from '../../permissions/rules/overrides.ts';
 import {
+  attributeActionToFailedNodes,
   narrowRefusalKind,
   type PermissionRefusal,
   predictPermissionRefusal,
-  withFailedNodesAsCause,
 } from '../../permissions/rules/table.ts';
 import { hasEvacuationIncident } from '../../state/incident-tags.ts';
 import {
-  findLastFailedOfflineJob,
-  findScheduledOfflineRetries,
+  findLastFailedMarkOfflineJob,
+  findScheduledMarkOfflineRetries,
   listNodesBeingMarkedOffline,
   listPendingJobs,
-  listSubmittedOfflineJobs,
+  listSubmittedMarkOfflineJobs,
 } from './jobs.ts';
 import {
   countAllowedOfflineNodes,
@@ -33,10 +33,10 @@ import {
   readMassFailureState,
 } from './offline-limit.ts';
 
-/** The input of `decideOffline`. */
-export interface OfflineDecisionFacts {
+/** The input of `decideWhetherToMarkOffline`. */
+export interface MarkOfflineFacts {
   readonly states: readonly ObservedNodeState[];
-  readonly situation: PermissionContextFrom<'cluster' | 'overrides'>;
+  readonly situation: PermissionContextFromFacts<'cluster' | 'overrides'>;
   /**
    * The state that a failed node must have to be marked offline. With `lost`, leaving the cluster is enough,
    * and no fencing is required.
@@ -102,12 +102,12 @@ export function isOfflineLimitRule(rule: string): boolean {
  *
  * Every obstacle may clear by itself, except a node name that differs between Ganeti and Pacemaker.
  */
-export function isOffliningTemporarilyBlocked(decision: OfflineDecision): boolean {
+export function isOffliningTemporarilyBlocked(decision: MarkOfflineDecision): boolean {
   return decision.kind === 'blocked' && decision.rule !== 'name';
 }
 
 /** The decision whether to mark one node offline. */
-export type OfflineDecision = {
+export type MarkOfflineDecision = {
   readonly about: 'offline';
   readonly node: string;
   /** The reason for the decision, in sentences without the final period. */
@@ -119,7 +119,7 @@ export type OfflineDecision = {
 );
 
 /** A decision to mark a node offline, before the limits are applied. */
-type OfflineRequest = Extract<OfflineDecision, { kind: 'offline' }>;
+type OfflineRequest = Extract<MarkOfflineDecision, { kind: 'offline' }>;
 
 /** A limit that keeps a failed node from being marked offline. */
 interface SlotBlock {
@@ -131,7 +131,7 @@ interface SlotBlock {
  * Decides which nodes are marked offline now. Returns exactly one decision for each node, sorted by name, so
  * that the offline limit always selects the same nodes.
  */
-export function decideOffline(input: OfflineDecisionFacts): readonly OfflineDecision[] {
+export function decideWhetherToMarkOffline(input: MarkOfflineFacts): readonly MarkOfflineDecision[] {
   const names = [...new Set(input.states.map(({ node }) => node))].sort();
   const decisions = names.map((node) => decideNode(node, input));
 
@@ -141,7 +141,7 @@ export function decideOffline(input: OfflineDecisionFacts): readonly OfflineDeci
 }
 
 /** Decides whether to mark one node offline, ignoring the limits on how many nodes may be marked. */
-function decideNode(node: string, input: OfflineDecisionFacts): OfflineDecision {
+function decideNode(node: string, input: MarkOfflineFacts): MarkOfflineDecision {
   const [state, ...duplicates] = input.states.filter((candidate) => candidate.node === node);
   const isGanetiNode = node !== '' && input.knownNodes.includes(node);
   if (state === undefined || duplicates.length > 0 || !isGanetiNode) {
@@ -184,10 +184,13 @@ function blockerOfUnknown(state: ObservedNodeState): ReasonNotToMarkOffline {
  * Decides whether to mark a node offline that is known to have failed. A lost quorum, a pause, the master
  * role or a pending job can still prevent that.
  */
-function decideFailedNode(node: string, because: string, input: OfflineDecisionFacts): OfflineDecision {
+function decideFailedNode(node: string, because: string, input: MarkOfflineFacts): MarkOfflineDecision {
   // A pause of ganeti-ha is handled further down, so that more specific reasons come first, such as "the node
   // is the master".
-  const refusal = predictPermissionRefusal(withFailedNodesAsCause(input.situation, node), 'mark-offline');
+  const refusal = predictPermissionRefusal(
+    attributeActionToFailedNodes(input.situation, node),
+    'mark-offline',
+  );
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
 
   if (input.master === undefined) {
@@ -214,8 +217,8 @@ function decideFailedNode(node: string, because: string, input: OfflineDecisionF
  */
 function selectWithinLimits(
   wanted: readonly OfflineRequest[],
-  input: OfflineDecisionFacts,
-): readonly OfflineDecision[] {
+  input: MarkOfflineFacts,
+): readonly MarkOfflineDecision[] {
   const exempt = listNodesExemptFromOfflineLimit(input.overrides, input.nowMs);
   const rank = ({ node }: OfflineRequest): number => {
     if (exempt.has(node)) return 0;
@@ -224,7 +227,7 @@ function selectWithinLimits(
   const inOrder = wanted.toSorted((first, second) => rank(first) - rank(second));
 
   const beingMarked = [...input.beingMarked];
-  const decisions: OfflineDecision[] = [];
+  const decisions: MarkOfflineDecision[] = [];
   for (const [index, request] of inOrder.entries()) {
     const { node, text } = request;
     const block =
@@ -250,7 +253,7 @@ function selectWithinLimits(
  *
  * @param nodesAhead How many other failed nodes are in line before this one.
  */
-function findLimitBlock(nodesAhead: number, input: OfflineDecisionFacts): SlotBlock | undefined {
+function findLimitBlock(nodesAhead: number, input: MarkOfflineFacts): SlotBlock | undefined {
   const taken = listNodesCountedAgainstLimit(input);
   const slots = computeOfflineLimit(input);
   if (taken.length + nodesAhead < slots) return undefined;
@@ -269,7 +272,7 @@ function findLimitBlock(nodesAhead: number, input: OfflineDecisionFacts): SlotBl
  */
 function findCooldownBlock(
   node: string,
-  { retries, massFailure, cooldownMs, nowMs }: OfflineDecisionFacts,
+  { retries, massFailure, cooldownMs, nowMs }: MarkOfflineFacts,
 ): SlotBlock | undefined {
   if (retries.includes(node)) return undefined;
 
@@ -294,7 +297,7 @@ function findCooldownBlock(
 function findCandidateBlock(
   node: string,
   beingMarked: readonly string[],
-  input: OfflineDecisionFacts,
+  input: MarkOfflineFacts,
 ): SlotBlock | undefined {
   const { candidates } = input;
   if (!candidates.includes(node)) return undefined;
@@ -308,35 +311,35 @@ function findCandidateBlock(
   return { rule: 'candidates', why };
 }
 
-function refuse(node: string, because: string, refusal: PermissionRefusal): OfflineDecision {
+function refuse(node: string, because: string, refusal: PermissionRefusal): MarkOfflineDecision {
   const kind = narrowRefusalKind(refusal, 'no-quorum', 'pause');
   const rule = kind === 'pause' && refusal.isUnknown ? 'pause-unknown' : kind;
   return blocked(node, rule, `${because}; but ${refusal.text}`);
 }
 
-function blocked(node: string, rule: ReasonNotToMarkOffline, text: string): OfflineDecision {
+function blocked(node: string, rule: ReasonNotToMarkOffline, text: string): MarkOfflineDecision {
   return { about: 'offline', node, kind: 'blocked', rule, text };
 }
 
 function nothing(
   node: string,
-  rule: Extract<OfflineDecision, { kind: 'nothing' }>['rule'],
+  rule: Extract<MarkOfflineDecision, { kind: 'nothing' }>['rule'],
   text: string,
-): OfflineDecision {
+): MarkOfflineDecision {
   return { about: 'offline', node, kind: 'nothing', rule, text };
 }
 
 /**
- * Builds the input of `decideOffline` from what luxid, ssconf and the event log know.
+ * Builds the input of `decideWhetherToMarkOffline` from what luxid, ssconf and the event log know.
  *
  * @param states The node states after the check over the network.
  */
-export function buildOfflineDecisionFacts(
+export function buildMarkOfflineFacts(
   snapshot: NodesSnapshot,
   states: readonly ObservedNodeState[],
-): OfflineDecisionFacts {
+): MarkOfflineFacts {
   const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
-  const justFailed = findScheduledOfflineRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
+  const justFailed = findScheduledMarkOfflineRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
 
   // Use the event log's pending jobs only on the master. On a former master, jobs that ended after it lost
   // the role would look pending forever.
@@ -356,9 +359,9 @@ export function buildOfflineDecisionFacts(
     offlineInGaneti: [...ssconf.offlineNodes, ...offline],
     pendingJobs: [...beingMarked, ...justFailed],
     beingMarked,
-    retries: ssconf.nodeList.filter((node) => findLastFailedOfflineJob(entries, node) !== undefined),
+    retries: ssconf.nodeList.filter((node) => findLastFailedMarkOfflineJob(entries, node) !== undefined),
     recentOfflinings: [
-      ...listSubmittedOfflineJobs(entries),
+      ...listSubmittedMarkOfflineJobs(entries),
       ...offlineEvents(snapshot),
       ...offlinedByPreviousMaster(snapshot),
     ].map(({ node, atMs }) => ({ node, atMs: atMs + snapshot.setForwardMs })),
@@ -420,13 +423,13 @@ function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly NodeMarkedO
  * Whether as many nodes were marked offline recently as the offline limit allows. Returns false for a limit
  * of zero.
  */
-export function isOfflineLimitReached(input: OfflineDecisionFacts): boolean {
+export function isOfflineLimitReached(input: MarkOfflineFacts): boolean {
   const slots = computeOfflineLimit(input);
   return slots > 0 && listNodesCountedAgainstLimit(input).length >= slots;
 }
 
 /** Returns how many nodes of this cluster may be marked offline within the window of the offline limit. */
-export function computeOfflineLimit({ limit, knownNodes }: OfflineDecisionFacts): number {
+export function computeOfflineLimit({ limit, knownNodes }: MarkOfflineFacts): number {
   return countAllowedOfflineNodes(limit, new Set(knownNodes).size);
 }
 
@@ -434,7 +437,7 @@ export function computeOfflineLimit({ limit, knownNodes }: OfflineDecisionFacts)
  * Returns the nodes that count against the offline limit: marked offline within its time window, and still
  * offline or about to be.
  */
-export function listNodesCountedAgainstLimit(input: OfflineDecisionFacts): readonly string[] {
+export function listNodesCountedAgainstLimit(input: MarkOfflineFacts): readonly string[] {
   const offlineOrPending = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
   return listRecentlyOfflinedNodes(input.recentOfflinings, offlineOrPending, input.nowMs);
 }

@@ -5,8 +5,8 @@ import {
   findMajorityMaster,
   findMasterNamedByNoded,
   listReportedMasters,
-  type PeerQuestion,
   type PeerReplies,
+  type WhoIsMasterQuery,
 } from '../../cluster/rules/votes.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -42,7 +42,10 @@ export type OldMasterStopDecision =
 
 type MissingFact =
   | { readonly missing: 'own' }
-  | { readonly missing: 'answers' | 'ownNoded' | 'allNodes'; readonly questions: readonly PeerQuestion[] };
+  | {
+      readonly missing: 'answers' | 'ownNoded' | 'allNodes';
+      readonly questions: readonly WhoIsMasterQuery[];
+    };
 
 /** The timeout of a call to noded. It is short, because most nodes that do not answer are switched off. */
 const NODED_TIMEOUT_MS = 1_000;
@@ -53,7 +56,7 @@ const NODED_TIMEOUT_MS = 1_000;
  */
 const MAJORITY_TIMEOUT_MS = 4_000;
 
-function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQuestion {
+function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): WhoIsMasterQuery {
   return { ask: 'noded', nodes, timeoutMs };
 }
 

@@ -6,7 +6,7 @@ import {
   toOfflineLimitLiftPropertyName,
   toPausePropertyName,
 } from '../../permissions/rules/overrides.ts';
-import type { OfflineDecision } from './offline.ts';
+import type { MarkOfflineDecision } from './offline.ts';
 
 /** How long an expired pause is kept, so that a master with a fast clock does not delete an active one. */
 const KEEP_PAUSE_MS = 3_600_000;
@@ -19,7 +19,7 @@ const KEEP_PAUSE_MS = 3_600_000;
  */
 export function findExpiredOverrideProperties(
   answer: AdminOverrides,
-  decisions: readonly OfflineDecision[],
+  decisions: readonly MarkOfflineDecision[],
   nowMs: number,
 ): readonly string[] {
   if (answer.kind === 'unknown') return [];
@@ -37,6 +37,6 @@ export function findExpiredOverrideProperties(
   return [...expiredPauses, ...expiredLifts];
 }
 
-function isMemberOrOffline(decision: OfflineDecision): boolean {
+function isMemberOrOffline(decision: MarkOfflineDecision): boolean {
   return decision.kind === 'nothing' && (decision.rule === 'member' || decision.rule === 'already-offline');
 }

@@ -13,36 +13,36 @@ import {
   permissionContextFromSnapshot,
 } from '../../cluster/rules/snapshot.ts';
 import {
-  checkPeerAgreement,
+  checkPeersAgreeOnMaster,
   excludeNodes,
   listPeerNames,
-  type PeerAgreement,
+  type PeerAgreementOnMaster,
 } from '../../cluster/rules/votes.ts';
-import { toQueueDrainedCondition, withConditions } from '../../permissions/rules/context.ts';
+import { addForbiddingConditions, toQueueDrainedCondition } from '../../permissions/rules/context.ts';
 import {
+  attributeActionToFailedNodes,
   type PermissionContext,
   predictPermissionRefusal,
-  withFailedNodesAsCause,
 } from '../../permissions/rules/table.ts';
 import type { NodeStateEvidence } from '../../state/event-log.ts';
 import {
-  findOfflineDecisionsWithoutJob,
-  findOfflineJobsAwaitingPowerOff,
+  findMarkOfflineDecisionsWithoutJob,
+  findMarkOfflineJobsWithoutPowerOff,
   listNodesBeingMarkedOffline,
   listPendingJobs,
   type PendingJob,
 } from './jobs.ts';
 import {
-  buildOfflineDecisionFacts,
-  decideOffline,
+  buildMarkOfflineFacts,
+  decideWhetherToMarkOffline,
   isOfflineLimitRule,
-  type OfflineDecision,
-  type OfflineDecisionFacts,
+  type MarkOfflineDecision,
+  type MarkOfflineFacts,
 } from './offline.ts';
 import { decideReadmit, type ReadmitDecision } from './readmit.ts';
 
 /** What happens to a node: it is marked offline, set online again, or nothing changes. */
-export type OfflineOrReadmitDecision = OfflineDecision | ReadmitDecision;
+export type MarkOfflineOrReadmitDecision = MarkOfflineDecision | ReadmitDecision;
 
 /** An action that the master takes after checking the nodes. All except `block-traffic` are Ganeti jobs. */
 export type PlannedNodeAction =
@@ -72,7 +72,7 @@ export type PlannedNodeAction =
  */
 export interface NodePassPlan {
   /** Whether the other master candidates still name this node as master. */
-  readonly master: PeerAgreement;
+  readonly master: PeerAgreementOnMaster;
   /** The cluster state, such as quorum and pauses, that determines whether each action is permitted. */
   readonly situation: PermissionContext;
   /** The actions in order. The list is empty until luxid has answered and the failed nodes were probed. */
@@ -82,14 +82,14 @@ export interface NodePassPlan {
    */
   readonly states: readonly ClusterNode[];
   /** The decision for each node on whether to mark it offline. */
-  readonly offline: readonly OfflineDecision[];
+  readonly offline: readonly MarkOfflineDecision[];
   /**
    * The final decision for each node. For an offline node that has rejoined, it says whether to set the node
    * online. For any other node, it is the entry from the field `offline`.
    */
-  readonly nodes: readonly OfflineOrReadmitDecision[];
-  /** The input from which `decideOffline` has chosen the nodes to mark offline. */
-  readonly input: OfflineDecisionFacts;
+  readonly nodes: readonly MarkOfflineOrReadmitDecision[];
+  /** The input from which `decideWhetherToMarkOffline` has chosen the nodes to mark offline. */
+  readonly input: MarkOfflineFacts;
   /** Nodes that must be probed over the network before they can be marked offline or powered off. */
   readonly unasked: readonly string[];
   /** Nodes that must pass the readmission checks before they can be set online. */
@@ -102,8 +102,8 @@ export interface NodePassPlan {
  */
 export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
   const states = markAnsweringNodesUnknown(snapshot.cluster.states, snapshot.network);
-  const input = buildOfflineDecisionFacts(snapshot, states);
-  const offline = decideOffline(input);
+  const input = buildMarkOfflineFacts(snapshot, states);
+  const offline = decideWhetherToMarkOffline(input);
   const nodes = states.map((state) => decideNode(state, offline, snapshot));
 
   const toOffline = nodes.filter(({ kind }) => kind === 'offline');
@@ -114,7 +114,7 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
   const unchecked = excludeNodes(listNodeNames(toReadmit), ...listNodeNames(snapshot.checks));
 
   const master = assessPeers(snapshot, input);
-  const situation = withConditions(input.situation, {
+  const situation = addForbiddingConditions(input.situation, {
     ...checkForNewerMaster(snapshot.ssconf.masterNode, snapshot.peers, 'proof'),
     ...toQueueDrainedCondition(snapshot.ganeti?.queueDrained),
   });
@@ -129,23 +129,24 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
  * The result's `outdated` lists the candidates that need the current configuration. It omits those that this
  * master is forbidden to update now.
  */
-function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineDecisionFacts): PeerAgreement {
+function assessPeers(snapshot: NodesSnapshot, { situation }: MarkOfflineFacts): PeerAgreementOnMaster {
   const { masterNode } = snapshot.ssconf;
   const peers = snapshot.peers ?? { peerAnswers: [], mySerial: undefined };
-  const agreement = checkPeerAgreement({ me: masterNode, ssconfMaster: masterNode, ...peers });
+  const agreement = checkPeersAgreeOnMaster({ me: masterNode, ssconfMaster: masterNode, ...peers });
 
   const outdated = agreement.outdated.filter(
     ({ master }) =>
-      predictPermissionRefusal(withFailedNodesAsCause(situation, master), 'assert-master') === undefined,
+      predictPermissionRefusal(attributeActionToFailedNodes(situation, master), 'assert-master') ===
+      undefined,
   );
   return { ...agreement, outdated };
 }
 
 function decideNode(
   state: ClusterNode,
-  offline: readonly OfflineDecision[],
+  offline: readonly MarkOfflineDecision[],
   snapshot: NodesSnapshot,
-): OfflineOrReadmitDecision {
+): MarkOfflineOrReadmitDecision {
   const decision = offline.find(({ node }) => node === state.node);
   if (decision === undefined) throw new Error(`no decision about ${state.node}`);
 
@@ -169,7 +170,7 @@ export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: NodePassPlan): 
   // have rejoined.
   const hasEarlierWork =
     listPendingJobs(entries).length > 0 ||
-    findOfflineDecisionsWithoutJob(entries, nowMs).length > 0 ||
+    findMarkOfflineDecisionsWithoutJob(entries, nowMs).length > 0 ||
     trigger === 'master-start';
   const hasNewWork =
     listLatePowerOffs(plan.states, snapshot).length > 0 ||
@@ -185,7 +186,7 @@ export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: NodePassPlan): 
  * - To mark the node offline, luxid must accept a job.
  * - To check the cooldown after a mass failure, luxid must list the offline nodes.
  */
-function dependsOnLuxid(decision: OfflineDecision): boolean {
+function dependsOnLuxid(decision: MarkOfflineDecision): boolean {
   return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
 }
 
@@ -203,7 +204,7 @@ export function needsLuxidForReadmission(snapshot: NodesSnapshot): boolean {
 type Decisions = Omit<NodePassPlan, 'actions'>;
 
 /** Returns the plan's actions of one kind, in order. */
-export function listActionsOfKind<Kind extends PlannedNodeAction['do']>(
+export function listPlannedActionsOfKind<Kind extends PlannedNodeAction['do']>(
   { actions }: NodePassPlan,
   kind: Kind,
 ): readonly (PlannedNodeAction & { readonly do: Kind })[] {
@@ -215,7 +216,7 @@ export function listNodeNames(items: readonly { readonly node: string }[]): read
 }
 
 /** Returns the decisions that mark a node offline now. */
-export function listNodesToMarkOffline({ offline }: Decisions): readonly OfflineDecision[] {
+export function listNodesToMarkOffline({ offline }: Decisions): readonly MarkOfflineDecision[] {
   return offline.filter(({ kind }) => kind === 'offline');
 }
 
@@ -292,7 +293,7 @@ function planTrafficBlock(
     return [];
   }
 
-  const isToBeMarked = (decision: OfflineDecision): boolean =>
+  const isToBeMarked = (decision: MarkOfflineDecision): boolean =>
     decision.kind === 'offline' || (decision.kind === 'blocked' && isOfflineLimitRule(decision.rule));
   const delaying = listNodeNames(plan.offline.filter(isToBeMarked));
 
@@ -359,7 +360,7 @@ function listLatePowerOffs(states: readonly ClusterNode[], snapshot: NodesSnapsh
   }
 
   const gone = listNodeNames(states.filter(({ state }) => isLostOrFenced(state)));
-  return findOfflineJobsAwaitingPowerOff(entries, nowMs).filter(({ node }) => gone.includes(node));
+  return findMarkOfflineJobsWithoutPowerOff(entries, nowMs).filter(({ node }) => gone.includes(node));
 }
 
 function evidenceOf(node: string, { cluster, network }: NodesSnapshot): readonly NodeStateEvidence[] {

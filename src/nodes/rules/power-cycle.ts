@@ -4,7 +4,7 @@
 import { hasRebootedWithoutGuests } from '../../cluster/rules/dead.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
-import { hasMajority } from '../../drbd/rules/write-quorum.ts';
+import { hasMajorityOfNodes } from '../../drbd/rules/write-quorum.ts';
 import type { BootIdAndGuestsAnswer } from '../../ganeti/noded.ts';
 import {
   FENCING_RETRY_MS,
@@ -78,7 +78,7 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
 function findTie({ node }: MissingNode, { master, cluster }: PowerCycleFacts): string | undefined {
   if (node !== master) return undefined;
 
-  const isInMajority = cluster.answer.kind === 'ok' && hasMajority(cluster.answer.value);
+  const isInMajority = cluster.answer.kind === 'ok' && hasMajorityOfNodes(cluster.answer.value);
   return isInMajority ? undefined : 'it is the master, and this partition has no majority of the nodes';
 }
 

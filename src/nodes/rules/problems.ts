@@ -9,7 +9,7 @@ import {
   type NodesSnapshot,
 } from '../../cluster/rules/snapshot.ts';
 import { describeSuccessorObstacles, type MasterSuccessors } from '../../cluster/rules/successors.ts';
-import { canWinVote } from '../../cluster/rules/votes.ts';
+import { hasEnoughNodesForMasterVote } from '../../cluster/rules/votes.ts';
 import { parenthesize } from '../../env/format.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
 import {
@@ -23,9 +23,9 @@ import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy, RUN_ON_MASTER } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
-import { isInMaintenance, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
-import type { OfflineDecision, ReasonNotToMarkOffline } from './offline.ts';
-import type { NodePassPlan, OfflineOrReadmitDecision } from './plan.ts';
+import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../../state/maintenance-tags.ts';
+import type { MarkOfflineDecision, ReasonNotToMarkOffline } from './offline.ts';
+import type { MarkOfflineOrReadmitDecision, NodePassPlan } from './plan.ts';
 
 /** Returns the problem that Pacemaker does not answer on this node, with its error message. */
 export function describeUnresponsivePacemaker(message: string): Problem {
@@ -78,10 +78,13 @@ function describeNode(
 
   // Skip a node that was fenced as a test by a rehearsal, which is reported separately (GNH335). The
   // rehearsal sets the node online itself, so the usual advice to run `gnt-ha readmit` would interfere.
-  if (tagsOf(node, snapshot).includes(REHEARSAL_TAG)) return undefined;
+  if (tagsOf(node, snapshot).includes(FENCING_REHEARSAL_TAG)) return undefined;
   if (state === 'member') return describeRejoinedNode(node, decision, snapshot);
 
-  const couldElectOldMaster = canWinVote(plan.states.length, snapshot.ssconf.offlineNodes.length);
+  const couldElectOldMaster = hasEnoughNodesForMasterVote(
+    plan.states.length,
+    snapshot.ssconf.offlineNodes.length,
+  );
   return findReportedFault(node, snapshot) ?? describeOfflineNode(observed, couldElectOldMaster);
 }
 
@@ -119,7 +122,7 @@ function describeOfflineNode(observed: ClusterNode, couldElectOldMaster: boolean
  */
 function describeAbsentNode(
   { node, state }: ClusterNode,
-  decision: OfflineOrReadmitDecision | undefined,
+  decision: MarkOfflineOrReadmitDecision | undefined,
   snapshot: NodesSnapshot,
 ): Problem | undefined {
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
@@ -162,7 +165,7 @@ function findReportedFault(node: string, snapshot: NodesSnapshot): Problem | und
 /** Returns the problem of a node that has rejoined the cluster, but is still offline in Ganeti. */
 export function describeRejoinedNode(
   node: string,
-  decision: OfflineOrReadmitDecision | undefined,
+  decision: MarkOfflineOrReadmitDecision | undefined,
   snapshot: NodesSnapshot,
 ): Problem {
   const fault = findReportedFault(node, snapshot);
@@ -189,8 +192,8 @@ export function describeRejoinedNode(
 }
 
 /** A failed node, and the rule that keeps it from being marked offline. */
-export type BlockedOfflineDecision = Pick<
-  Extract<OfflineDecision, { kind: 'blocked' }>,
+export type BlockedMarkOfflineDecision = Pick<
+  Extract<MarkOfflineDecision, { kind: 'blocked' }>,
   'node' | 'rule' | 'text'
 >;
 
@@ -198,7 +201,7 @@ type BlockedCluster = Pick<ClusterSnapshot, 'states' | 'evidence' | 'answer'>;
 
 /** Returns the problem of a failed node that a rule keeps from being marked offline. */
 export function describeNodeNotMarkedOffline(
-  { node, rule, text }: BlockedOfflineDecision,
+  { node, rule, text }: BlockedMarkOfflineDecision,
   cluster: BlockedCluster,
 ): Problem {
   const remedy =

@@ -1,19 +1,23 @@
 // Decides whether an offline node that has rejoined the cluster is set online again, and lists the reasons
 // against that.
 
-import { findHealthySinceMs, isFullyJoinedMember, isHealthy } from '../../cluster/rules/members.ts';
+import {
+  findNodeHealthySinceMs,
+  isFullyJoinedMember,
+  isNodeHealthyMember,
+} from '../../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState } from '../../cluster/rules/node-state.ts';
 import {
   findNodeState,
   type NodesSnapshot,
   permissionContextFromSnapshot,
-  type RejoinedNodeCheck,
+  type RejoinedNodeHealthReport,
 } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
-import { adviseOnRefusal } from '../../permissions/rules/context.ts';
+import { adviseOnPermissionRefusal } from '../../permissions/rules/context.ts';
 import { narrowRefusalKind, predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
@@ -81,7 +85,7 @@ export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): Read
   if (blocker !== undefined) return keepOffline(node, blocker.rule, blocker.why);
 
   const { settings, conditions, nowMs } = snapshot;
-  const sinceMs = findHealthySinceMs(conditions, node) ?? nowMs;
+  const sinceMs = findNodeHealthySinceMs(conditions, node) ?? nowMs;
   const untilMs = sinceMs + settings.readmitAfterMs;
   if (nowMs < untilMs) {
     const text = `${node} is back, but offline in Ganeti; it is set online at ${formatTime(untilMs)} if it stays healthy`;
@@ -127,7 +131,7 @@ function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock 
   const tagBlocker = checkOwnershipTags(node, nowMs);
   if (tagBlocker !== undefined) return tagBlocker;
 
-  return isHealthy(state) ? undefined : { rule: 'not-healthy', why: explainNodeState(state) };
+  return isNodeHealthyMember(state) ? undefined : { rule: 'not-healthy', why: explainNodeState(state) };
 }
 
 /**
@@ -161,7 +165,7 @@ export function findReadmitObjections(node: string, snapshot: NodesSnapshot): re
   const found = [...listPacemakerObjections(node, snapshot), ...listGanetiObjections(node, snapshot)];
 
   const refusal = predictPermissionRefusal(permissionContextFromSnapshot(snapshot, 'person'), 'readmit');
-  if (refusal !== undefined) found.push({ text: refusal.text, remedy: adviseOnRefusal(refusal) });
+  if (refusal !== undefined) found.push({ text: refusal.text, remedy: adviseOnPermissionRefusal(refusal) });
 
   // If the node is down, which is already listed above, do not also list that its noded does not answer.
   const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
@@ -217,7 +221,7 @@ function listNodeObjections({
   daemons,
   confd,
   primaries,
-}: RejoinedNodeCheck): readonly ReadmitObjection[] {
+}: RejoinedNodeHealthReport): readonly ReadmitObjection[] {
   if (daemons.kind === 'failed') return [describeSilentNoded(node, daemons.message)];
 
   const found: ReadmitObjection[] = [];

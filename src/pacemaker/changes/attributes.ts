@@ -1,6 +1,6 @@
 // Changes node attributes, promotion scores, standby and the connections to remote nodes in Pacemaker.
 
-import { type Attempt, failure, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, discardResultValue, failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { type CommandLine, runTool } from '../../env/tools.ts';
 import {
@@ -28,7 +28,7 @@ export function setTimestampedAttribute(
  * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB
  * or a transition. Call it only for a real change: each write can abort a transition.
  */
-export function setNodeAttribute(env: Env, name: string, value: string): Promise<Attempt> {
+export function setLocalNodeAttribute(env: Env, name: string, value: string): Promise<Attempt> {
   return updateAttribute(env, name, ['--update', value]);
 }
 
@@ -107,7 +107,7 @@ async function change(
   const hasEmptyArgument = words.some((word) => /^(--\w+=)?\s*$/.test(word));
   if (hasEmptyArgument) return failure(`${notDone}: the name of the node or resource is not known`);
 
-  return toAttempt(await runTool(env, words, timeoutMs), notDone);
+  return discardResultValue(await runTool(env, words, timeoutMs), notDone);
 }
 
 /**

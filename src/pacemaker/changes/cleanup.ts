@@ -1,6 +1,6 @@
 // Clears resolved failures in Pacemaker, and undoes settings that keep it from working.
 
-import { type Attempt, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, discardResultValue } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { type CommandLine, runTool } from '../../env/tools.ts';
 import { isPacemakerIdle } from '../scheduler.ts';
@@ -18,7 +18,7 @@ async function outputOf(env: Env, ...words: CommandLine): Promise<string | undef
  *
  * Pacemaker then probes the resources again where they have failed, and restarts none that is running.
  * Nothing is done unless Pacemaker is idle, because a cleanup that races with a start can crash
- * pacemaker-controld (see `forgetFailedStarts`).
+ * pacemaker-controld (see `cleanUpFailedStarts`).
  */
 export async function cleanUpResources(env: Env, ids: readonly string[], node?: string): Promise<boolean> {
   const isIdle = await isPacemakerIdle(env);
@@ -39,7 +39,7 @@ export async function cleanUpResources(env: Env, ids: readonly string[], node?: 
  * starting it there. That race has crashed pacemaker-controld on a healthy node (observed with Pacemaker
  * 3.0.0: "Could not initiate start action ... No such device").
  */
-export async function forgetFailedStarts(env: Env, id: string, nodes: readonly string[]): Promise<boolean> {
+export async function cleanUpFailedStarts(env: Env, id: string, nodes: readonly string[]): Promise<boolean> {
   const outputs = await Promise.all(
     nodes.map((node) =>
       outputOf(env, 'attrd_updater', '--node', node, '--name', `fail-count-${id}#start_0`, '--delete'),
@@ -49,14 +49,14 @@ export async function forgetFailedStarts(env: Env, id: string, nodes: readonly s
 }
 
 /** Deletes the fail counts of all actions of a resource on one node, without a full cleanup. */
-export async function forgetFailCounts(env: Env, id: string, node: string): Promise<void> {
+export async function resetFailCounts(env: Env, id: string, node: string): Promise<void> {
   const pattern = `--pattern=^fail-count-${id}#`;
   await outputOf(env, 'crm_attribute', `--node=${node}`, '--lifetime=reboot', pattern, '--delete');
 }
 
 /** Runs a prepared command that changes Pacemaker's configuration. */
 export async function runCibChangeCommand(env: Env, change: CommandLine): Promise<Attempt> {
-  return toAttempt(await runTool(env, change, TIMEOUT_MS));
+  return discardResultValue(await runTool(env, change, TIMEOUT_MS));
 }
 
 /** Sets the target role of a resource to `Started`, and returns whether that worked. */

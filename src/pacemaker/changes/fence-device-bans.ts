@@ -1,6 +1,6 @@
 // Creates and deletes the location constraints that ban a faulty fence device.
 
-import { type Attempt, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, discardResultValue } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { escapeXml } from '../../ocf/metadata.ts';
@@ -22,14 +22,14 @@ export async function storeFenceDeviceBan(env: Env, record: FenceDeviceBan): Pro
   const rule = `<rule id="rule-${id}" score="-INFINITY">${everywhere}</rule>`;
   const xml = `<constraints><rsc_location id="${id}" rsc-pattern="${escapeXml(pattern)}">${rule}</rsc_location></constraints>`;
 
-  return toAttempt(
+  return discardResultValue(
     await runTool(env, ['cibadmin', '--modify', '--scope', 'constraints', '--xml-text', xml], TIMEOUT_MS),
   );
 }
 
 /** Deletes one ban of a fence device. Pacemaker uses the device again unless another ban remains. */
 export async function deleteFenceDeviceBan(env: Env, record: FenceDeviceBan): Promise<Attempt> {
-  return toAttempt(
+  return discardResultValue(
     await runTool(env, buildCibDeleteCommand('rsc_location', formatFenceDeviceBanId(record)), TIMEOUT_MS),
   );
 }

@@ -1,6 +1,6 @@
 // Has Pacemaker switch a node off or on, and tells Pacemaker or Corosync that a node is off.
 
-import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, DONE, discardResultValue, failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { hasTwoNode } from '../corosync-conf.ts';
@@ -37,7 +37,7 @@ async function askFencer(
   by: FencingRequester,
   timeoutMs: number,
 ): Promise<Attempt> {
-  return toAttempt(
+  return discardResultValue(
     await runTool(env, ['stonith_admin', ...order, '--tag', STONITH_ADMIN_TAG_PREFIX + by], timeoutMs),
   );
 }

@@ -1,6 +1,6 @@
 // Changes the cluster properties of ganeti-ha, and the CIB's admin_epoch.
 
-import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
+import { type Attempt, DONE, discardResultValue, failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { PROPERTY_PREFIX, PROPERTY_SET_ID } from '../cib.ts';
@@ -67,7 +67,7 @@ function isOwnName(name: string): boolean {
 }
 
 async function changeCib(env: Env, args: string[], timeoutMs: number, input?: string): Promise<Attempt> {
-  return toAttempt(
+  return discardResultValue(
     await runTool(env, ['cibadmin', ...args], timeoutMs, { input }),
     'the CIB was not changed',
   );
@@ -93,5 +93,5 @@ async function changeProperty(env: Env, name: string, change: string[], timeoutM
 
   const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
   const changed = await runTool(env, ['crm_attribute', ...args], timeoutMs);
-  return toAttempt(changed, `the cluster property ${name} was not changed`);
+  return discardResultValue(changed, `the cluster property ${name} was not changed`);
 }

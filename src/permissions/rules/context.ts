@@ -48,7 +48,7 @@ type PauseCondition = 'pause' | 'timed-pause';
  * The result type of `buildPermissionContext`. `Fact` names the input fields that were given. For example,
  * the result covers pauses only if `Fact` includes `overrides`.
  */
-export type PermissionContextFrom<Fact extends PropertyKey> = PermissionContext<
+export type PermissionContextFromFacts<Fact extends PropertyKey> = PermissionContext<
   | ClusterTagCondition
   | (Fact extends 'cluster' ? PacemakerCondition : Fact extends 'overrides' ? PauseCondition : never)
 >;
@@ -63,29 +63,29 @@ const NOT_ASKED = 'it was not asked';
 export function buildPermissionContext<Facts extends PermissionContextFacts>(
   purpose: ActionInitiator,
   facts: Facts,
-): PermissionContextFrom<keyof Facts>;
+): PermissionContextFromFacts<keyof Facts>;
 export function buildPermissionContext(
   purpose: ActionInitiator,
   facts: PermissionContextFacts,
-): PermissionContextFrom<'cluster' | 'overrides'> {
+): PermissionContextFromFacts<'cluster' | 'overrides'> {
   const { clusterTags, cluster, observedMs } = facts;
   const states = cluster === 'no-pacemaker' ? [] : (cluster?.states ?? []);
   const fenced = states.filter(({ state }) => state === 'fenced').map(({ node }) => node);
 
   const blank: PermissionContext<never> = { purpose, observedMs, fenced, examined: {}, conditions: [] };
   const findings = { ...examinePacemaker(facts), ...examinePauses(facts) };
-  return withTagConditions(withConditions(blank, findings), clusterTags);
+  return addForbiddingConditionsFromTags(addForbiddingConditions(blank, findings), clusterTags);
 }
 
 /**
  * Returns `situation` plus the restrictions that cluster tags impose: observe mode and "repairs off".
  * Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`.
  */
-export function withTagConditions<Examined extends ForbiddingCondition>(
+export function addForbiddingConditionsFromTags<Examined extends ForbiddingCondition>(
   situation: PermissionContext<Examined>,
   clusterTags: readonly string[],
 ): PermissionContext<Examined | ClusterTagCondition> {
-  return withConditions(situation, {
+  return addForbiddingConditions(situation, {
     'observe-only': isObserveOnly(clusterTags) && OBSERVE_MODE_REASON,
     'repairs-off': clusterTags.includes(REPAIRS_OFF_TAG) && 'repairs are switched off',
   });
@@ -98,20 +98,23 @@ export function withTagConditions<Examined extends ForbiddingCondition>(
  * - `undefined`: it was not checked
  * - `{ unknown }`: the check failed, so the reason is assumed to apply
  */
-export type ConditionFindings<Examined extends ForbiddingCondition> = Readonly<
+export type ForbiddingConditionResults<Examined extends ForbiddingCondition> = Readonly<
   Record<Examined, string | false | undefined | { readonly unknown: string }>
 >;
 
 /** Returns `situation` plus the restrictions in `findings`. Existing restrictions are never removed. */
-export function withConditions<Examined extends ForbiddingCondition, Added extends ForbiddingCondition>(
+export function addForbiddingConditions<
+  Examined extends ForbiddingCondition,
+  Added extends ForbiddingCondition,
+>(
   situation: PermissionContext<Examined>,
-  findings: ConditionFindings<Added>,
+  findings: ForbiddingConditionResults<Added>,
 ): PermissionContext<Examined | Added> {
   const examined = { ...situation.examined } as Record<Examined | Added, boolean>;
   const conditions = [...situation.conditions];
 
   for (const kind of Object.keys(findings) as Added[]) {
-    const finding: ConditionFindings<ForbiddingCondition>[ForbiddingCondition] = findings[kind];
+    const finding: ForbiddingConditionResults<ForbiddingCondition>[ForbiddingCondition] = findings[kind];
     examined[kind] ||= finding !== undefined;
     if (typeof finding === 'string') conditions.push({ kind, text: finding });
     if (typeof finding === 'object') conditions.push({ kind, text: finding.unknown, isUnknown: true });
@@ -123,7 +126,7 @@ export function withConditions<Examined extends ForbiddingCondition, Added exten
 function examinePacemaker({
   cluster,
   isTwoNode,
-}: PermissionContextFacts): ConditionFindings<PacemakerCondition> {
+}: PermissionContextFacts): ForbiddingConditionResults<PacemakerCondition> {
   if (cluster === 'no-pacemaker') {
     return { 'no-quorum': false, minority: false, 'fencing-off': false, 'maintenance-mode': false };
   }
@@ -149,7 +152,10 @@ function examinePacemaker({
   };
 }
 
-function examinePauses({ overrides, nowMs }: PermissionContextFacts): ConditionFindings<PauseCondition> {
+function examinePauses({
+  overrides,
+  nowMs,
+}: PermissionContextFacts): ForbiddingConditionResults<PauseCondition> {
   if (overrides === undefined) return { pause: undefined, 'timed-pause': undefined };
 
   // If the `gnt-ha pause` entries cannot be read, assume that ganeti-ha is paused. Leave `timed-pause` false,
@@ -165,12 +171,14 @@ function examinePauses({ overrides, nowMs }: PermissionContextFacts): ConditionF
 }
 
 /** Converts the drain flag of Ganeti's job queue for `withConditions`. Pass undefined if it is not known. */
-export function toQueueDrainedCondition(isDrained: boolean | undefined): ConditionFindings<'queue-drained'> {
+export function toQueueDrainedCondition(
+  isDrained: boolean | undefined,
+): ForbiddingConditionResults<'queue-drained'> {
   return { 'queue-drained': isDrained && 'the job queue is drained (gnt-cluster queue undrain ends that)' };
 }
 
 /** Returns what an administrator can do when the permissions table has refused an action. */
-export function adviseOnRefusal({ kind }: PermissionRefusal): Remedy {
+export function adviseOnPermissionRefusal({ kind }: PermissionRefusal): Remedy {
   if (kind === 'newer-master') return advise('See', 'gnt-ha why GNH109');
   return kind === 'pause' ? advise('Run', 'gnt-ha resume') : advise('See', 'gnt-ha status');
 }
@@ -188,11 +196,11 @@ export interface FencingTarget {
 }
 
 /** Returns `situation` plus any reasons not to fence `target`, for example that it is in maintenance. */
-export function withFencingTarget<Examined extends ForbiddingCondition>(
+export function addFencingTargetConditions<Examined extends ForbiddingCondition>(
   situation: PermissionContext<Examined>,
   target: FencingTarget,
 ): PermissionContext<Examined | FencingTargetCondition> {
-  return withConditions(situation, {
+  return addForbiddingConditions(situation, {
     'node-unknown': target.unknown,
     'node-in-maintenance': target.isInMaintenance && 'it is in maintenance',
     'node-in-standby': target.isInStandby && 'it is in standby',

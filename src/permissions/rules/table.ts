@@ -288,7 +288,7 @@ const TABLE = {
   // check the permissions:
   // - `fence-lost`: `delayFencingAttempt`
   // - `refuse-job`: `runOpcodeSafetyGate` and `checkChange`
-  // - `control-drbd`: `syncAheadRecords` and `disconnectMirrors`
+  // - `control-drbd`: `syncNewerDataRecordsToCib` and `disconnectMirrors`
   'fence-lost': { does: "let Pacemaker's own fencing proceed", automatic: ['timed-pause'] },
   'refuse-job': {
     does: "refuse a user's job in a hook",
@@ -467,7 +467,7 @@ export function narrowRefusalKind<Kind extends ForbiddingCondition>(
  *
  * Observe mode allows the recovery if an administrator has declared one of these nodes to be off.
  */
-export function withFailedNodesAsCause<Given extends PermissionContext<never>>(
+export function attributeActionToFailedNodes<Given extends PermissionContext<never>>(
   situation: Given,
   ...causes: readonly (string | undefined)[]
 ): Given {
@@ -475,12 +475,14 @@ export function withFailedNodesAsCause<Given extends PermissionContext<never>>(
 }
 
 /** Calls `withFailedNodesAsCause` with all fenced nodes, for an action that concerns no particular node. */
-export function withFencedNodesAsCause<Given extends PermissionContext<never>>(situation: Given): Given {
-  return withFailedNodesAsCause(situation, ...situation.fenced);
+export function attributeActionToFencedNodes<Given extends PermissionContext<never>>(
+  situation: Given,
+): Given {
+  return attributeActionToFailedNodes(situation, ...situation.fenced);
 }
 
 /** Returns `situation` with one of the `PERMISSION_EXCEPTIONS` enabled, if `applies` is true. */
-export function withPermissionException<Given extends PermissionContext<never>>(
+export function addPermissionException<Given extends PermissionContext<never>>(
   situation: Given,
   exception: PermissionException,
   applies: boolean,

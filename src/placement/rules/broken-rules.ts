@@ -1,7 +1,13 @@
 // Finds the placement rules that an instance would break on a node.
 // `test/contract/hail.test.ts` compares the results with `hail`.
 
-import { type BrokenRule, type NodeLoad, type PlacedInstance, SOFT_RULES, type SoftRule } from '../facts.ts';
+import {
+  type NodeLoad,
+  type PlacedInstance,
+  SOFT_RULES,
+  type SoftPlacementRule,
+  type ViolatedPlacementRule,
+} from '../facts.ts';
 
 /** The loads of the source node and the possible targets of a move. The moving instance is not counted. */
 export interface SourceAndTargetNodeLoads {
@@ -20,7 +26,7 @@ export interface SourceAndTargetNodeLoads {
 export function createPlacementRuleChecker(
   instance: PlacedInstance,
   { source, group }: SourceAndTargetNodeLoads,
-): (node: NodeLoad) => readonly BrokenRule[] {
+): (node: NodeLoad) => readonly ViolatedPlacementRule[] {
   const conflictingNodes = group.filter((node) => findSharedTags(instance, node).length > 0);
 
   return (node) => {
@@ -41,7 +47,7 @@ export function createPlacementRuleChecker(
   };
 }
 
-function toBrokenRule(rule: SoftRule, text: string, weight = 1): BrokenRule {
+function toBrokenRule(rule: SoftPlacementRule, text: string, weight = 1): ViolatedPlacementRule {
   return { rule, weight, text };
 }
 
@@ -49,7 +55,7 @@ function toBrokenRule(rule: SoftRule, text: string, weight = 1): BrokenRule {
 function* checkCapacity(
   { adminState, memory, vcpus }: PlacedInstance,
   node: NodeLoad,
-): Generator<BrokenRule> {
+): Generator<ViolatedPlacementRule> {
   const { name, capacity } = node;
   if (capacity === undefined) return;
 
@@ -87,9 +93,13 @@ function* checkTags(
   instance: PlacedInstance,
   node: NodeLoad,
   conflictingNodes: readonly NodeLoad[],
-): Generator<BrokenRule> {
+): Generator<ViolatedPlacementRule> {
   const { name, locations } = node;
-  const describeConflict = (rule: SoftRule, other: NodeLoad, place: string): BrokenRule => {
+  const describeConflict = (
+    rule: SoftPlacementRule,
+    other: NodeLoad,
+    place: string,
+  ): ViolatedPlacementRule => {
     const tags = findSharedTags(instance, other);
     const weight = tags.reduce((sum, tag) => sum + (other.exclusionTags.get(tag) ?? 0), 0);
     return toBrokenRule(rule, `${place} has another instance with the exclusion tag ${tags[0]}`, weight);
@@ -114,7 +124,7 @@ function* checkTags(
 }
 
 /** Checks an instance against the instance policy. The result is the same for each node of its group. */
-export function checkInstancePolicy({ policyViolation }: PlacedInstance): readonly BrokenRule[] {
+export function checkInstancePolicy({ policyViolation }: PlacedInstance): readonly ViolatedPlacementRule[] {
   if (policyViolation === undefined) return [];
 
   const text = `the instance policy of its group does not allow its ${policyViolation}`;
@@ -126,7 +136,10 @@ export function checkInstancePolicy({ policyViolation }: PlacedInstance): readon
  *
  * @returns A negative number if `left` is less severe, a positive one if `right` is, and otherwise 0.
  */
-export function compareBrokenRules(left: readonly BrokenRule[], right: readonly BrokenRule[]): number {
+export function compareBrokenRules(
+  left: readonly ViolatedPlacementRule[],
+  right: readonly ViolatedPlacementRule[],
+): number {
   if (left.length + right.length === 0) return 0;
 
   for (const rule of SOFT_RULES) {
@@ -136,17 +149,17 @@ export function compareBrokenRules(left: readonly BrokenRule[], right: readonly 
   return 0;
 }
 
-function sumWeights(broken: readonly BrokenRule[], wanted: SoftRule): number {
+function sumWeights(broken: readonly ViolatedPlacementRule[], wanted: SoftPlacementRule): number {
   return broken.reduce((sum, { rule, weight }) => sum + (rule === wanted ? weight : 0), 0);
 }
 
 /** Returns a clause that names each broken rule once, or an empty string if there is none. */
-export function describeBrokenRules(broken: readonly BrokenRule[]): string {
+export function describeBrokenRules(broken: readonly ViolatedPlacementRule[]): string {
   const firstOfEachRule = broken.filter(({ rule }, index) => broken[index - 1]?.rule !== rule);
   return firstOfEachRule.map(({ text }) => text).join(', and ');
 }
 
 /** Whether the instance policy is among the broken rules, so that the job needs `ignore_ipolicy`. */
-export function breaksInstancePolicy(broken: readonly BrokenRule[] = []): boolean {
+export function breaksInstancePolicy(broken: readonly ViolatedPlacementRule[] = []): boolean {
   return broken.some(({ rule }) => rule === 'instance-policy');
 }

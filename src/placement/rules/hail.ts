@@ -4,14 +4,14 @@ import * as v from 'valibot';
 import { parseAs, parseJson } from '../../ganeti/json.ts';
 import type {
   ClusterLayout,
-  HailAdvice,
+  HailTargetNodeByInstance,
   NodeLoad,
   PlacedInstance,
   PlacementFacts,
   PlacementRequest,
   TargetNode,
 } from '../facts.ts';
-import { withPrimaryNode } from './layout.ts';
+import { copyInstanceWithNewPrimary } from './layout.ts';
 
 /**
  * The largest request that is sent to `hail`, as the number of node scores that `hail` must compute
@@ -58,7 +58,9 @@ export function formatHailInput(
   // moved.
   const fixedTargets = new Map(moving.map(({ instance, needs }) => [instance, needs[0]?.on]));
   const instances = [...layout.instances.values()]
-    .map((instance) => withPrimaryNode(instance, fixedTargets.get(instance.name) ?? instance.primary))
+    .map((instance) =>
+      copyInstanceWithNewPrimary(instance, fixedTargets.get(instance.name) ?? instance.primary),
+    )
     .filter((instance) => listNodes(instance).some((name) => groupByNode.has(name)));
 
   const ratings = withChoice.length * groupByNode.size ** 2 + instances.length * RATINGS_PER_INSTANCE;
@@ -194,7 +196,7 @@ const ANSWER = v.object({
  * Parses the output of `hail`. Returns undefined if it has refused the whole request, or the text is
  * malformed.
  */
-export function parseHailAdvice(text: string): HailAdvice | undefined {
+export function parseHailTargetNodes(text: string): HailTargetNodeByInstance | undefined {
   const answer = parseAs(ANSWER, parseJson(text));
   if (answer === undefined) return undefined;
 

@@ -2,13 +2,13 @@
 // described in hbal(1), section "ALGORITHM".
 
 import type { InstancePolicy, InstanceSpec, NodeResources } from '../../ganeti/capacity.ts';
-import type { ConfiguredCluster, ConfiguredNode, InstanceJob } from '../../ganeti/instances.ts';
+import type { ConfiguredNode, GanetiClusterInventory, InstanceJob } from '../../ganeti/instances.ts';
 import { resolveName } from '../../ganeti/names.ts';
 import type { ClusterLayout, NodeLoad, PlacedInstance } from '../facts.ts';
 
 /** The data from Ganeti out of which a `ClusterLayout` is built. */
 export interface ClusterLayoutInputs {
-  readonly cluster: Pick<ConfiguredCluster, 'tags' | 'nodes' | 'instances' | 'hypervisor'>;
+  readonly cluster: Pick<GanetiClusterInventory, 'tags' | 'nodes' | 'instances' | 'hypervisor'>;
   /** The jobs that have not ended. */
   readonly jobs: readonly Pick<InstanceJob, 'instances' | 'target' | 'opcodes'>[];
   readonly reports: ReadonlyMap<string, NodeResources>;
@@ -35,10 +35,10 @@ export function buildClusterLayout(sources: ClusterLayoutInputs): ClusterLayout 
     if (instance === undefined || target === undefined) continue;
 
     const adminState = job.opcodes.includes('OP_INSTANCE_STARTUP') ? 'up' : instance.adminState;
-    instances.set(instance.name, { ...withPrimaryNode(instance, target), adminState });
+    instances.set(instance.name, { ...copyInstanceWithNewPrimary(instance, target), adminState });
   }
 
-  for (const instance of instances.values()) adjustNodeLoads(nodes, instance, 1);
+  for (const instance of instances.values()) addOrSubtractInstanceLoad(nodes, instance, 1);
   return { clusterTags: cluster.tags, nodes, instances: instances };
 }
 
@@ -101,7 +101,7 @@ function selectTags(tags: readonly string[], prefixes: readonly string[], separa
   return tags.filter((tag) => prefixes.some((prefix) => tag.startsWith(prefix + separator)));
 }
 
-/** Returns the tags and the capacity of a node, with totals of zero that `adjustNodeLoads` fills in. */
+/** Returns the tags and the capacity of a node, with totals of zero that `addOrSubtractInstanceLoad` fills in. */
 function createEmptyLoad(
   { name, group, tags }: ConfiguredNode,
   instances: readonly PlacedInstance[],
@@ -197,7 +197,7 @@ function findPolicyViolation(spec: InstanceSpec, policy: InstancePolicy | undefi
 /**
  * Returns the instance with a new primary node. A DRBD instance that moves to its secondary swaps its nodes.
  */
-export function withPrimaryNode(instance: PlacedInstance, node: string): PlacedInstance {
+export function copyInstanceWithNewPrimary(instance: PlacedInstance, node: string): PlacedInstance {
   const { primary, secondary } = instance;
   return { ...instance, primary: node, secondary: secondary === node ? primary : secondary };
 }
@@ -206,7 +206,11 @@ export function withPrimaryNode(instance: PlacedInstance, node: string): PlacedI
  * Adds an instance to the totals of its nodes, or subtracts it. The entries of `nodes` are replaced rather
  * than modified, so copies of the map are not affected.
  */
-export function adjustNodeLoads(nodes: Map<string, NodeLoad>, instance: PlacedInstance, sign: 1 | -1): void {
+export function addOrSubtractInstanceLoad(
+  nodes: Map<string, NodeLoad>,
+  instance: PlacedInstance,
+  sign: 1 | -1,
+): void {
   const { primary, secondary = '', adminState, exclusionTags } = instance;
   const primaryLoad = nodes.get(primary);
   const secondaryLoad = nodes.get(secondary);

@@ -3,15 +3,15 @@
 
 import { findUnmetRequirement } from '../../ganeti/node-requirements.ts';
 import type {
-  BrokenRule,
-  FoundPlacement,
+  InstanceResourceNeed,
   NodeLoad,
   PlacedInstance,
-  Placement,
   PlacementFacts,
   PlacementRequest,
-  ResourceNeed,
+  PlacementResult,
+  SuccessfulPlacement,
   TargetNode,
+  ViolatedPlacementRule,
 } from '../facts.ts';
 import {
   checkInstancePolicy,
@@ -19,10 +19,10 @@ import {
   createPlacementRuleChecker,
   describeBrokenRules,
 } from './broken-rules.ts';
-import { adjustNodeLoads, withPrimaryNode } from './layout.ts';
+import { addOrSubtractInstanceLoad, copyInstanceWithNewPrimary } from './layout.ts';
 
 /** The placement of each instance, by its name. */
-export type Placements = ReadonlyMap<string, Placement>;
+export type Placements = ReadonlyMap<string, PlacementResult>;
 
 /**
  * How often the placement is retried with the instances in a different order, to find a better result. The
@@ -107,7 +107,7 @@ function shareMemory(
 /** A guest that boots on its new node. */
 interface StartingGuest {
   readonly instance: string;
-  readonly fit: FoundPlacement;
+  readonly fit: SuccessfulPlacement;
   /** The memory that the guest needs to start, in MiB, not counting huge pages. */
   readonly memory: number;
   /** The additional memory, up to its `maxmem`, that the guest takes if the node has it free, in MiB. */
@@ -144,7 +144,7 @@ function computeDemand(
   { survey, layout }: PlacementFacts,
   node: string,
   instance: string,
-  need: ResourceNeed,
+  need: InstanceResourceNeed,
 ): Resources {
   const { memory, disk } = need;
   if (memory === 0 || survey?.needs.preallocating.has(instance) !== true) {
@@ -164,7 +164,7 @@ function computeDemand(
  * Whether an instance has been placed without breaking a placement rule. A violation of the instance policy
  * is ignored, because no other node of the group would avoid it.
  */
-function isWellPlaced(placement: Placement | undefined): boolean {
+function isWellPlaced(placement: PlacementResult | undefined): boolean {
   return placement?.kind === 'fits' && placement.broken.every(({ rule }) => rule === 'instance-policy');
 }
 
@@ -179,12 +179,12 @@ function isBetter(next: Placements, before: Placements): boolean {
 }
 
 /** Returns 0 for no place, 1 for a place that is left to Ganeti's allocator, and 2 for a chosen node. */
-function ratePlacement(placement: Placement | undefined): number {
+function ratePlacement(placement: PlacementResult | undefined): number {
   if (placement?.kind !== 'fits') return 0;
   return placement.node === undefined ? 1 : 2;
 }
 
-function listBrokenRules(placements: Placements): readonly BrokenRule[] {
+function listBrokenRules(placements: Placements): readonly ViolatedPlacementRule[] {
   return [...placements.values()]
     .filter((placement) => placement.kind === 'fits')
     .flatMap(({ broken }) => broken);
@@ -236,14 +236,14 @@ interface Room extends TargetNode {
 /** A possible node for an instance, and the soft rules that the instance would break there. */
 interface Choice {
   readonly room: Room;
-  readonly broken: readonly BrokenRule[];
+  readonly broken: readonly ViolatedPlacementRule[];
 }
 
 interface Reservation extends Choice {
   readonly demand: Resources;
 }
 
-type NoPlace = Extract<Placement, { kind: 'no-place' }>;
+type NoPlace = Extract<PlacementResult, { kind: 'no-place' }>;
 
 /** Places instances one after the other, and remembers what each has taken. */
 class Placer {
@@ -278,14 +278,14 @@ class Placer {
     const original = this.#facts.layout?.instances.get(instance);
     if (original === undefined) return;
 
-    const moved = node === undefined ? original : withPrimaryNode(original, node);
-    adjustNodeLoads(this.#loads, this.#moved.get(instance) ?? original, -1);
-    adjustNodeLoads(this.#loads, moved, 1);
+    const moved = node === undefined ? original : copyInstanceWithNewPrimary(original, node);
+    addOrSubtractInstanceLoad(this.#loads, this.#moved.get(instance) ?? original, -1);
+    addOrSubtractInstanceLoad(this.#loads, moved, 1);
     this.#moved.set(instance, moved);
   }
 
   /** Returns a function that lists the soft rules that the instance would break on a node. */
-  createAssessor(instance: string, group: string): (node: string) => readonly BrokenRule[] {
+  createAssessor(instance: string, group: string): (node: string) => readonly ViolatedPlacementRule[] {
     const original = this.#facts.layout?.instances.get(instance);
     if (original === undefined) return () => [];
 
@@ -297,7 +297,7 @@ class Placer {
       const load = this.#loads.get(name);
       if (load !== undefined) ownLoads.set(name, load);
     }
-    adjustNodeLoads(ownLoads, current, -1);
+    addOrSubtractInstanceLoad(ownLoads, current, -1);
 
     const loadOf = (name: string): NodeLoad | undefined => ownLoads.get(name) ?? this.#loads.get(name);
     const groupLoads = this.#rooms
@@ -316,7 +316,7 @@ class Placer {
   }
 
   /** Reserves room on all nodes that the request needs, or on none of them. */
-  #place(request: PlacementRequest): Placement {
+  #place(request: PlacementRequest): PlacementResult {
     const { instance, group, needs, move, tried = [] } = request;
 
     const chosen: Reservation[] = [];
@@ -339,12 +339,12 @@ class Placer {
     const node = mustNameNodes || first?.room.free !== undefined ? first?.room.name : undefined;
     if (move !== 'none' && node !== undefined) this.move(instance, node);
 
-    const fit: FoundPlacement = { kind: 'fits', node, broken: first?.broken ?? [] };
+    const fit: SuccessfulPlacement = { kind: 'fits', node, broken: first?.broken ?? [] };
     return mustNameNodes ? { ...fit, named: chosen.map(({ room }) => room.name) } : fit;
   }
 
   /** Returns the best node with the memory and disk space in `need`, or the reason why no node fits. */
-  #choose(request: PlacementRequest, need: ResourceNeed, taken: readonly Choice[]): Choice | NoPlace {
+  #choose(request: PlacementRequest, need: InstanceResourceNeed, taken: readonly Choice[]): Choice | NoPlace {
     const { instance, group, move, isCopied = false } = request;
     const { layout, advice } = this.#facts;
     const capable = this.#listCapableNodes(request, need);
@@ -381,7 +381,7 @@ class Placer {
    * the reason why there are none.
    * Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
    */
-  #listCapableNodes(request: PlacementRequest, need: ResourceNeed): readonly Room[] | NoPlace {
+  #listCapableNodes(request: PlacementRequest, need: InstanceResourceNeed): readonly Room[] | NoPlace {
     const possible = this.#rooms
       .filter((room) => (need.on === undefined ? room.group === request.group : room.name === need.on))
       .filter((room) => !need.not.includes(room.name));
@@ -399,7 +399,7 @@ class Placer {
     return findUnmetRequirement(this.#facts.survey, instance, node, getsDisks);
   }
 
-  #hasRoom({ name, free }: Room, instance: string, need: ResourceNeed): boolean {
+  #hasRoom({ name, free }: Room, instance: string, need: InstanceResourceNeed): boolean {
     // Ganeti requires `minmem` of ordinary memory to be free, even for a guest on huge pages.
     if (free === undefined || free.memory < need.memory) return false;
 
@@ -468,7 +468,7 @@ const ROOMY_SHARE = 0.9;
  */
 function selectBest(
   fitting: readonly Choice[],
-  need: ResourceNeed,
+  need: InstanceResourceNeed,
   advised: string | undefined,
 ): Choice | undefined {
   const [leastBroken] = fitting.toSorted((left, right) => compareBrokenRules(left.broken, right.broken));

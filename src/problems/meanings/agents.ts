@@ -4,7 +4,7 @@ import { Reason } from '../codes.ts';
 import type { ReasonCodeDefinition } from './meaning.ts';
 
 /** The meanings of the codes GNH001 to GNH299. */
-export const AGENT_REASONS = {
+export const AGENT_REASON_CODE_DEFINITIONS = {
   [Reason.unknownAction]: { severity: 'warning', title: 'unknown action', origin: 'command' },
   [Reason.invalidParameter]: { severity: 'critical', title: 'invalid parameter', origin: 'action' },
   [Reason.notRoot]: { severity: 'warning', title: 'not root', origin: 'command' },

@@ -4,7 +4,7 @@ import { Reason } from '../codes.ts';
 import type { ReasonCodeDefinition } from './meaning.ts';
 
 /** The meanings of the codes GNH300 to GNH399. */
-export const NODE_REASONS = {
+export const NODE_REASON_CODE_DEFINITIONS = {
   [Reason.clusterStateUnknown]: {
     severity: 'warning',
     title: 'cluster state unknown',

@@ -4,7 +4,7 @@ import { Reason } from '../codes.ts';
 import type { ReasonCodeDefinition } from './meaning.ts';
 
 /** The meanings of the codes GNH400 to GNH499. */
-export const REPAIR_REASONS = {
+export const REPAIR_REASON_CODE_DEFINITIONS = {
   [Reason.repairsUnknown]: {
     severity: 'critical',
     title: 'repairs cannot be checked',

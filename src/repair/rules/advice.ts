@@ -2,7 +2,7 @@
 
 import { DOCS_DIR } from '../../env/paths.ts';
 import { findUnusableDrbdCopy, isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
-import { adviseOnRefusal } from '../../permissions/rules/context.ts';
+import { adviseOnPermissionRefusal } from '../../permissions/rules/context.ts';
 import type { PermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type {
@@ -171,7 +171,7 @@ function adviseOnStop(instance: string, stop: PermissionRefusal | undefined): Re
   // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
   const isLeftToAdministrator = stop?.kind === 'observe-only' || stop?.kind === 'repairs-off';
   if (isLeftToAdministrator) return advise('Run', `gnt-ha repair ${instance}`);
-  if (stop?.kind === 'newer-master') return adviseOnRefusal(stop);
+  if (stop?.kind === 'newer-master') return adviseOnPermissionRefusal(stop);
 
   return advise('Fix what stops the repairs. To end a pause, run', 'gnt-ha resume');
 }

@@ -2,14 +2,18 @@
 
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { formatTruncatedList } from '../../env/format.ts';
-import { findOpcodeSource } from '../../ganeti/job.ts';
+import { findProgramThatSubmittedOpcode } from '../../ganeti/job.ts';
 import { isGanetiHaOpcode, isOcfAgentJobSource } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
-import { findJobsHoldingNeededLocks, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
+import {
+  findJobsHoldingNeededLocks,
+  listJobDependencies,
+  type UnfinishedJobWithOpcodes,
+} from '../../ganeti/open-jobs.ts';
 import type { GanetiLock } from '../../ganeti/queries.ts';
 import type { RunningHook } from '../../ganeti/running-hooks.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
-import { isAllowed, withFencedNodesAsCause } from '../../permissions/rules/table.ts';
+import { attributeActionToFencedNodes, isAllowed } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
@@ -47,7 +51,7 @@ export function hasUninterruptibleExport(
 
 /** The state of Ganeti's job queue, as the input of the rules for blocking jobs. */
 export interface JobQueueFacts {
-  readonly jobs: readonly OpenJob[];
+  readonly jobs: readonly UnfinishedJobWithOpcodes[];
   readonly locks: readonly GanetiLock[];
   /** How many jobs luxid runs at a time. */
   readonly slots: number;
@@ -65,7 +69,7 @@ export interface JobQueueFacts {
  *
  * @param isOnInstance Whether the job holds the lock of the instance that is being recovered.
  */
-function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean {
+function canStepAside({ status, ops }: UnfinishedJobWithOpcodes, isOnInstance: boolean): boolean {
   const [op, ...more] = ops;
   if (status !== 'waiting' || op === undefined || more.length > 0) return false;
 
@@ -79,10 +83,13 @@ function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean 
  * If a blocking job is itself waiting, the search continues with the jobs that block it. The search stops at
  * a running job, or at a waiting job that is safe to cancel.
  */
-export function listBlockingJobs(id: number, { jobs, locks }: JobQueueFacts): readonly OpenJob[] {
+export function listBlockingJobs(
+  id: number,
+  { jobs, locks }: JobQueueFacts,
+): readonly UnfinishedJobWithOpcodes[] {
   const byId = new Map(jobs.map((job) => [job.id, job]));
   const reached = new Set([id]);
-  const obstacles = new Set<OpenJob>();
+  const obstacles = new Set<UnfinishedJobWithOpcodes>();
 
   const visitLockOwner = (ownerId: number, isOnInstance: boolean): void => {
     const owner = byId.get(ownerId);
@@ -104,7 +111,7 @@ export function listBlockingJobs(id: number, { jobs, locks }: JobQueueFacts): re
     if (job === undefined) continue;
 
     if (job.running !== undefined && currentId !== id) obstacles.add(job);
-    for (const dependency of listDependencies(job)) reached.add(dependency);
+    for (const dependency of listJobDependencies(job)) reached.add(dependency);
     for (const [ownerId, lockNames] of findJobsHoldingNeededLocks(currentId, locks)) {
       const isOnInstance = currentId === id && lockNames.some((name) => name.startsWith('instance/'));
       visitLockOwner(ownerId, isOnInstance);
@@ -114,11 +121,11 @@ export function listBlockingJobs(id: number, { jobs, locks }: JobQueueFacts): re
 }
 
 /** The jobs that are ended or canceled because they block the recovery of guests. */
-export interface UnblockingPlan {
+export interface EndBlockingJobsPlan {
   /** The running backups that are ended. */
-  readonly end: readonly OpenJob[];
+  readonly end: readonly UnfinishedJobWithOpcodes[];
   /** The waiting jobs that are killed. The backups among them are submitted again. */
-  readonly cancel: readonly OpenJob[];
+  readonly cancel: readonly UnfinishedJobWithOpcodes[];
 }
 
 /**
@@ -127,7 +134,10 @@ export interface UnblockingPlan {
  *
  * @param recovery The unfinished jobs that bring back guests that are down.
  */
-export function planUnblocking(recovery: readonly OpenJob[], facts: JobQueueFacts): UnblockingPlan {
+export function planEndingBlockingJobs(
+  recovery: readonly UnfinishedJobWithOpcodes[],
+  facts: JobQueueFacts,
+): EndBlockingJobsPlan {
   const { jobs, slots, clusterTags, stranded } = facts;
   const obstacles = [...new Set(recovery.flatMap(({ id }) => listBlockingJobs(id, facts)))];
   const end = jobs
@@ -147,20 +157,23 @@ export function planUnblocking(recovery: readonly OpenJob[], facts: JobQueueFact
 }
 
 /** Whether Ganeti's queue seems stuck: no job in `recovery` runs, yet one of our queued jobs is ready. */
-export function isRecoveryStalled(recovery: readonly OpenJob[], jobs: readonly OpenJob[]): boolean {
+export function isRecoveryStalled(
+  recovery: readonly UnfinishedJobWithOpcodes[],
+  jobs: readonly UnfinishedJobWithOpcodes[],
+): boolean {
   if (recovery.length === 0 || recovery.some(({ status }) => status === 'running')) return false;
 
   const open = new Set(jobs.map(({ id }) => id));
   const queued = jobs.filter(({ status, ops }) => status === 'queued' && ops.some(isGanetiHaOpcode));
-  return queued.some((job) => !listDependencies(job).some((id) => open.has(id)));
+  return queued.some((job) => !listJobDependencies(job).some((id) => open.has(id)));
 }
 
 /**
  * Whether a job is one of our failovers that waits for the lock of one node, and could use another target.
  */
 export function canFailOverToOtherNode(
-  { id, ops }: OpenJob,
-  obstacle: OpenJob,
+  { id, ops }: UnfinishedJobWithOpcodes,
+  obstacle: UnfinishedJobWithOpcodes,
   { locks }: JobQueueFacts,
 ): boolean {
   const names = findJobsHoldingNeededLocks(id, locks).get(obstacle.id) ?? [];
@@ -169,7 +182,7 @@ export function canFailOverToOtherNode(
 }
 
 function isOfRepair(op: Opcode): boolean {
-  return readRepairId(findOpcodeSource(op)) !== undefined;
+  return readRepairId(findProgramThatSubmittedOpcode(op)) !== undefined;
 }
 
 /**
@@ -180,7 +193,7 @@ function isOfRepair(op: Opcode): boolean {
  * @param sources The primary node of each job's instance before that job.
  */
 export function isFailoverInPostHooks(
-  { id, ops, running }: OpenJob,
+  { id, ops, running }: UnfinishedJobWithOpcodes,
   { instances }: RepairFacts,
   sources: ReadonlyMap<number, string>,
 ): boolean {
@@ -202,11 +215,12 @@ export function isFailoverInPostHooks(
  * Scenario: `a-slow-hook-after-the-offline-job-delays-no-failover`.
  */
 export function findNodeSetOfflineByJob(
-  { running }: OpenJob,
+  { running }: UnfinishedJobWithOpcodes,
   hook: RunningHook,
   { nodes }: RepairFacts,
 ): string | undefined {
-  const isOwnOfflineJob = running?.offline === true && isOcfAgentJobSource(findOpcodeSource(running));
+  const isOwnOfflineJob =
+    running?.offline === true && isOcfAgentJobSource(findProgramThatSubmittedOpcode(running));
 
   // Check that the node really is offline. A running hook does not prove success, because Ganeti also runs
   // the `config-update` hooks after an opcode has failed.
@@ -218,7 +232,7 @@ export function findNodeSetOfflineByJob(
 
 /** Returns the problem for a hook that delays the recovery of these instances. */
 export function describeSlowHook(
-  { id }: OpenJob,
+  { id }: UnfinishedJobWithOpcodes,
   { path }: RunningHook,
   instances: readonly string[],
 ): Problem {
@@ -228,7 +242,10 @@ export function describeSlowHook(
 }
 
 /** Returns the problem for a running job that delays the recovery of these instances. */
-export function describeBlockingJob({ id, running }: OpenJob, instances: readonly string[]): Problem {
+export function describeBlockingJob(
+  { id, running }: UnfinishedJobWithOpcodes,
+  instances: readonly string[],
+): Problem {
   const what = [running?.OP_ID, running?.instance_name]
     .filter((part) => typeof part === 'string')
     .join(' of ');
@@ -242,12 +259,12 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
 }
 
 /** The jobs for which the guests that are down have to wait. */
-export interface RecoveryJobs extends Pick<JobQueueFacts, 'stranded'> {
+export interface FailureRecoveryJobs extends Pick<JobQueueFacts, 'stranded'> {
   /** The jobs that bring guests back, as a map from the job ID to the names of the job's instances. */
   readonly jobs: ReadonlyMap<number, readonly string[]>;
 }
 
-export const NO_RECOVERY_JOBS: RecoveryJobs = { jobs: new Map(), stranded: [] };
+export const NO_RECOVERY_JOBS: FailureRecoveryJobs = { jobs: new Map(), stranded: [] };
 
 /**
  * Finds the jobs that must end before the guests that are down can run again.
@@ -259,8 +276,8 @@ export function collectRecoveryJobs(
   facts: RepairFacts,
   plan: RepairPlan,
   submitted: readonly SubmittedRepairJob[],
-): RecoveryJobs {
-  if (!isAllowed(withFencedNodesAsCause(facts.situation), 'move-instance')) return NO_RECOVERY_JOBS;
+): FailureRecoveryJobs {
+  if (!isAllowed(attributeActionToFencedNodes(facts.situation), 'move-instance')) return NO_RECOVERY_JOBS;
 
   const absent = facts.instances.filter(
     ({ adminState, observed }) => adminState === 'up' && isGuestAbsent(observed.state),
@@ -291,7 +308,7 @@ function findRecoveryJobs(
   facts: RepairFacts,
   submitted: readonly SubmittedRepairJob[],
   guests: AbsentGuests,
-): RecoveryJobs['jobs'] {
+): FailureRecoveryJobs['jobs'] {
   const earlierJobs = facts.jobs.filter(({ status, repair, isReconciling, step, instances }) => {
     // An administrator's failover from a dead node is part of the recovery too, because it replaces the one
     // that we would submit.

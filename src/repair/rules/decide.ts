@@ -4,19 +4,19 @@
 import { formatTime } from '../../env/format.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
 import type {
-  ExplainedRepairWait,
   InstanceDiagnosis,
   InstanceRepairPlan,
   PendingRepair,
-  PolicySource,
   RepairableDiagnosis,
   RepairFacts,
   RepairHealthState,
   RepairInstance,
   RepairJob,
   RepairPolicy,
+  RepairPolicyTagOwner,
   RepairStepKind,
   RepairType,
+  RepairWaitExplanation,
   TagChange,
 } from '../facts.ts';
 import {
@@ -34,10 +34,10 @@ import {
   describeJobOutcome,
   explainWhyInstanceCannotMove,
   findRepairIdOfRecentRestart,
-  listFailedAttempts,
+  listFailedStartAttempts,
 } from './restart.ts';
-import { findReplaceSecondaryDelay } from './resync.ts';
-import { decideNextAttempt, mayBeReinstallJob, mayJobHaveLeftEmptyDisks } from './retry.ts';
+import { findReasonToDelayReplaceSecondary } from './resync.ts';
+import { decideNextRepairAttempt, mayBeReinstallJob, mayJobHaveLeftEmptyDisks } from './retry.ts';
 
 /** Everything that is known about one instance, as the input of the decision about its repair. */
 export interface InstanceRepairFacts
@@ -62,7 +62,10 @@ export function listPendingRepairs({ active, later }: RepairTagState): readonly 
 }
 
 /** The decision for one instance, without regard to other instances. */
-export type InstanceDecision = Pick<InstanceRepairPlan, 'state' | 'action' | 'because' | 'ended' | 'lack'>;
+export type InstanceRepairDecision = Pick<
+  InstanceRepairPlan,
+  'state' | 'action' | 'because' | 'ended' | 'lack'
+>;
 
 /** Returns the repair state of an instance from its current tags, its diagnosis and its repair policy. */
 function deriveHealthState({ records, diagnosis, policy }: InstanceRepairFacts): RepairHealthState {
@@ -72,15 +75,15 @@ function deriveHealthState({ records, diagnosis, policy }: InstanceRepairFacts):
   return mayStartRepair(policy, diagnosis) ? 'needs-repair' : 'not-allowed';
 }
 
-function doNothing(state: RepairHealthState, because: string): InstanceDecision {
+function doNothing(state: RepairHealthState, because: string): InstanceRepairDecision {
   return { state, action: { kind: 'none' }, because };
 }
 
 /** Returns the decision to leave an instance alone until a later pass. */
-export function decideToWait(
+export function createWaitDecision(
   state: RepairHealthState,
-  { wait, because }: ExplainedRepairWait,
-): InstanceDecision {
+  { wait, because }: RepairWaitExplanation,
+): InstanceRepairDecision {
   return { state, action: { kind: 'wait', wait }, because };
 }
 
@@ -89,7 +92,7 @@ function changeTags(
   { set, remove }: TagChange,
   because: string,
   ended?: InstanceRepairPlan['ended'],
-): InstanceDecision {
+): InstanceRepairDecision {
   return { state, action: { kind: 'tag', set, remove }, because, ended };
 }
 
@@ -119,7 +122,7 @@ function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceRepairFa
  * As in Ganeti's autorepair design, the tag prevents further repairs. However, ganeti-ha removes the tag by
  * itself in some cases: see `isFailureOver`.
  */
-function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | undefined {
+function decideFailed(instanceCase: InstanceRepairFacts): InstanceRepairDecision | undefined {
   const { diagnosis, records } = instanceCase;
   const [failure] = records.failures;
   if (failure === undefined) return undefined;
@@ -131,8 +134,8 @@ function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | und
     return doNothing('failed', `its repair has failed${warning}`);
   }
 
-  const jobWait = findUnfinishedJobWait(instanceCase);
-  if (jobWait !== undefined) return decideToWait('failed', jobWait);
+  const jobWait = findReasonToWaitForJob(instanceCase);
+  if (jobWait !== undefined) return createWaitDecision('failed', jobWait);
 
   // Remove leftover `pending` tags before the tags that record the failure. A `pending` tag without its
   // `result` tag would look like an open repair again.
@@ -146,7 +149,11 @@ function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | und
  * Decides to skip an instance if its repairs are suspended, or if an autorepair tag cannot be read. Otherwise
  * returns undefined. A skipped instance keeps its `pending` tags.
  */
-function decideSkipped({ instance, policy, records }: InstanceRepairFacts): InstanceDecision | undefined {
+function decideSkipped({
+  instance,
+  policy,
+  records,
+}: InstanceRepairFacts): InstanceRepairDecision | undefined {
   if (policy.kind === 'suspended') {
     const endText = policy.untilMs === undefined ? 'that tag is removed' : formatTime(policy.untilMs);
     const source = describeSource(policy.from);
@@ -158,14 +165,14 @@ function decideSkipped({ instance, policy, records }: InstanceRepairFacts): Inst
   return unclearRecord && skipForUnclearTag(unclearRecord.tag, instance.name);
 }
 
-function skipForUnclearTag(tag: string, source: string): InstanceDecision {
+function skipForUnclearTag(tag: string, source: string): InstanceRepairDecision {
   return doNothing(
     'unclear',
     `the tag ${tag} on ${source} is not understood, so this instance is not repaired`,
   );
 }
 
-function describeSource({ object, name }: PolicySource): string {
+function describeSource({ object, name }: RepairPolicyTagOwner): string {
   if (object === 'cluster') return 'the cluster';
   return object === 'group' ? `group ${name}` : name;
 }
@@ -213,7 +220,7 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
  * Returns a reason to wait if a job still works on the instance. A repair job whose status is unknown counts
  * as still working.
  */
-export function findUnfinishedJobWait(instanceCase: InstanceRepairFacts): ExplainedRepairWait | undefined {
+export function findReasonToWaitForJob(instanceCase: InstanceRepairFacts): RepairWaitExplanation | undefined {
   const jobs = instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? [];
 
   // Wait for our own unfinished tag job, because it is about to change the tags on which the decision would
@@ -250,7 +257,7 @@ function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceRepairFact
 function findPendingJob(
   pending: PendingRepair,
   instanceCase: InstanceRepairFacts,
-): ExplainedRepairWait | undefined {
+): RepairWaitExplanation | undefined {
   const { known, unaccounted } = findRepairJobs(pending, instanceCase);
   const unfinished = known.filter(({ status }) => status === 'unfinished').map(({ id }) => id);
   if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair has not ended`);
@@ -259,7 +266,7 @@ function findPendingJob(
   return waitForJobs(`the result of job ${unaccounted.join(', ')} of its repair is not known yet`);
 }
 
-function waitForJobs(because: string): ExplainedRepairWait {
+function waitForJobs(because: string): RepairWaitExplanation {
   return { wait: 'jobs-running', because };
 }
 
@@ -292,7 +299,11 @@ export function planRepairResultTags(
  * @param failed The repair, with the `type` of the step that has failed. `isFailureOver` depends on that
  * type.
  */
-function failRepair(instanceCase: InstanceRepairFacts, failed: PendingRepair, why: string): InstanceDecision {
+function failRepair(
+  instanceCase: InstanceRepairFacts,
+  failed: PendingRepair,
+  why: string,
+): InstanceRepairDecision {
   const change = planRepairResultTags(instanceCase, [failed], 'failure');
   return changeTags('failed', change, `its repair has failed: ${why}`, 'failure');
 }
@@ -302,7 +313,7 @@ function failRepair(instanceCase: InstanceRepairFacts, failed: PendingRepair, wh
  * somebody else has repaired it.
  * @replaceable
  */
-export function decideForHealthyInstance(instanceCase: InstanceRepairFacts): InstanceDecision {
+export function decideForHealthyInstance(instanceCase: InstanceRepairFacts): InstanceRepairDecision {
   const { diagnosis, records } = instanceCase;
   const pendings = listPendingRepairs(records);
   if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
@@ -337,7 +348,7 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceRepairFacts): s
 }
 
 /** Decides about an instance that is not healthy and has no pending repair. */
-function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
+function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string): InstanceRepairDecision {
   const { diagnosis, instance, policy, records, nowMs, stopped } = instanceCase;
   if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(instanceCase), diagnosis.because);
   if (policy.kind !== 'allowed') {
@@ -382,17 +393,27 @@ function describeForbidden({ step, because }: RepairableDiagnosis, limit: string
   return step === 'reinstall' ? because : `${because}, and ${limit}`;
 }
 
-function waitUntilAllowed(state: RepairHealthState, because: string, stopped: string): InstanceDecision {
-  return decideToWait(state, { wait: 'stopped', because: `${because}; no new repair starts: ${stopped}` });
+function waitUntilAllowed(
+  state: RepairHealthState,
+  because: string,
+  stopped: string,
+): InstanceRepairDecision {
+  return createWaitDecision(state, {
+    wait: 'stopped',
+    because: `${because}; no new repair starts: ${stopped}`,
+  });
 }
 
 /** Decides about an instance that is not healthy and has a pending repair, but no running job. */
-function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: PendingRepair): InstanceDecision {
+function decidePendingRepair(
+  instanceCase: InstanceRepairFacts,
+  pending: PendingRepair,
+): InstanceRepairDecision {
   const { diagnosis, instance, records, stopped } = instanceCase;
   if (diagnosis.kind !== 'broken') return doNothing('pending', diagnosis.because);
 
   const { known } = findRepairJobs(pending, instanceCase);
-  const next = decideNextAttempt(known, pending, diagnosis, instanceCase);
+  const next = decideNextRepairAttempt(known, pending, diagnosis, instanceCase);
   const wasReinstallTried = known.some((job) => mayBeReinstallJob(job, pending.type));
   if (next.kind === 'failure') {
     const type = wasReinstallTried ? 'reinstall' : getRepairTypeOfStep(diagnosis);
@@ -401,11 +422,11 @@ function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: Pending
   if (!permitsRepairType(pending.type, getRepairTypeOfStep(diagnosis))) {
     return endTooWeakRepair(instanceCase, pending, diagnosis);
   }
-  if (next.kind === 'wait') return decideToWait('pending', next);
+  if (next.kind === 'wait') return createWaitDecision('pending', next);
 
   const { step, because } = next.instead ?? diagnosis;
   const nodeWait = findNodeReturnWait({ step, because }, pending, known, instanceCase);
-  if (nodeWait !== undefined) return decideToWait('pending', nodeWait);
+  if (nodeWait !== undefined) return createWaitDecision('pending', nodeWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
 
   // A reinstallation stops the instance, so a tag records whether to start it afterwards. Make that tag match
@@ -429,9 +450,9 @@ function findNodeReturnWait(
   pending: PendingRepair,
   jobs: readonly RepairJob[],
   instanceCase: InstanceRepairFacts,
-): ExplainedRepairWait | undefined {
+): RepairWaitExplanation | undefined {
   const { instance, nowMs, reinstallDelayMs = 0 } = instanceCase;
-  if (step === 'replace-secondary') return findReplaceSecondaryDelay(instance, instanceCase);
+  if (step === 'replace-secondary') return findReasonToDelayReplaceSecondary(instance, instanceCase);
 
   const isFirstReinstall = step === 'reinstall' && jobs.length === 0;
   const ageMs = nowMs - pending.since * 1_000;
@@ -453,7 +474,7 @@ function endTooWeakRepair(
   instanceCase: InstanceRepairFacts,
   pending: PendingRepair,
   diagnosis: RepairableDiagnosis,
-): InstanceDecision {
+): InstanceRepairDecision {
   const { records, policy } = instanceCase;
   const why = describeForbidden(diagnosis, `its pending repair only allows ${pending.type}`);
   const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
@@ -480,7 +501,7 @@ function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
     diagnosis.kind === 'broken'
       ? explainWhyInstanceCannotMove(diagnosis, records.active.type, instanceCase)
       : undefined;
-  return describeFailedAttempts(listFailedAttempts(endedJobs, step, instanceCase), whyNoMove);
+  return describeFailedAttempts(listFailedStartAttempts(endedJobs, step, instanceCase), whyNoMove);
 }
 
 /**
@@ -498,7 +519,7 @@ function findNeededStep({ diagnosis, instance }: InstanceRepairFacts): RepairSte
  * Records in a tag whether the instance is up. A reinstallation stops it first, after which the admin state
  * no longer shows what the administrator wants.
  */
-function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): InstanceDecision {
+function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): InstanceRepairDecision {
   const startTag = formatStartAfterRepairTag(id);
   const change = isUp ? { set: [startTag], remove: [] } : { set: [], remove: [startTag] };
   const adminState = isUp ? 'up' : 'down';
@@ -512,7 +533,7 @@ function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): 
 export function decideInstanceRepair(
   instanceCase: InstanceRepairFacts,
   newId: () => string,
-): InstanceDecision {
+): InstanceRepairDecision {
   const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
   if (settled !== undefined) return writeDeferred(settled, instanceCase);
 
@@ -533,9 +554,12 @@ export function decideInstanceRepair(
  * The tags name its original node, which `gnt-ha readmit` needs in order to move it back.
  * Scenario: `an-instance-that-is-suspended-during-its-failover-can-be-brought-back`.
  */
-function writeDeferred(settled: InstanceDecision, instanceCase: InstanceRepairFacts): InstanceDecision {
+function writeDeferred(
+  settled: InstanceRepairDecision,
+  instanceCase: InstanceRepairFacts,
+): InstanceRepairDecision {
   const isDue = instanceCase.instance.writtenTags !== undefined && settled.action.kind === 'none';
-  if (!isDue || findUnfinishedJobWait(instanceCase) !== undefined) return settled;
+  if (!isDue || findReasonToWaitForJob(instanceCase) !== undefined) return settled;
 
   // The change can be empty: the unwritten tags are added to it when the job is submitted.
   return { ...settled, action: { kind: 'tag', set: [], remove: [] } };
@@ -545,17 +569,17 @@ function writeDeferred(settled: InstanceDecision, instanceCase: InstanceRepairFa
  * Decides the next repair action for an instance, and postpones it while a job works on the instance. The
  * caller has already handled suspended repairs, failed repairs and unreadable tags.
  */
-function decideByRepairs(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
-  const jobWait = findUnfinishedJobWait(instanceCase);
+function decideByRepairs(instanceCase: InstanceRepairFacts, newId: () => string): InstanceRepairDecision {
+  const jobWait = findReasonToWaitForJob(instanceCase);
   if (jobWait === undefined) return correctTags(instanceCase) ?? decideByDiagnosis(instanceCase, newId);
-  if (instanceCase.records.active !== undefined) return decideToWait('pending', jobWait);
+  if (instanceCase.records.active !== undefined) return createWaitDecision('pending', jobWait);
 
   const wanted = decideByDiagnosis(instanceCase, newId);
-  return wanted.action.kind === 'none' ? wanted : decideToWait(wanted.state, jobWait);
+  return wanted.action.kind === 'none' ? wanted : createWaitDecision(wanted.state, jobWait);
 }
 
 /** Decides whether a repair ends, begins or continues, as if no job worked on the instance. */
-function decideByDiagnosis(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
+function decideByDiagnosis(instanceCase: InstanceRepairFacts, newId: () => string): InstanceRepairDecision {
   const { diagnosis, records } = instanceCase;
   if (diagnosis.kind === 'healthy') return decideForHealthyInstance(instanceCase);
   if (records.active === undefined) return decideNewRepair(instanceCase, newId);
@@ -568,7 +592,7 @@ function decideByDiagnosis(instanceCase: InstanceRepairFacts, newId: () => strin
  *
  * IDs are missing because a job's opcodes are built before Ganeti assigns its ID.
  */
-function correctTags(instanceCase: InstanceRepairFacts): InstanceDecision | undefined {
+function correctTags(instanceCase: InstanceRepairFacts): InstanceRepairDecision | undefined {
   const { active, tidy } = instanceCase.records;
   if (tidy !== undefined) {
     return changeTags(deriveHealthState(instanceCase), tidy, 'first its outdated tags are cleaned up');

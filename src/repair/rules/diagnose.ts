@@ -3,8 +3,8 @@
 import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { advise } from '../../problems/remedy.ts';
 import { isInstanceDisplacedByFailure } from '../../state/former-node-tags.ts';
-import { findEvacuationMode, findFencingIncident } from '../../state/incident-tags.ts';
-import { isInMaintenance, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
+import { findEvacuationMode, findIncidentRequiringFencing } from '../../state/incident-tags.ts';
+import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../../state/maintenance-tags.ts';
 import type {
   InstanceDiagnosis,
   MoveAfterFailedStart,
@@ -35,7 +35,7 @@ import {
 export type OnlineNodesByGroup = ReadonlyMap<string, readonly string[]>;
 
 /** Groups the nodes that are online and not shutting down by their node group. */
-export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodesByGroup {
+export function indexOnlineNodesByNodeGroup(nodes: RepairFacts['nodes']): OnlineNodesByGroup {
   const online = [...nodes.values()].filter(({ state, isGoingDown }) => state === 'online' && !isGoingDown);
   const groups = Map.groupBy(online, ({ group }) => group);
   return new Map([...groups].map(([group, members]) => [group, members.map(({ name }) => name).sort()]));
@@ -72,7 +72,7 @@ const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
 };
 
 /** Finds out what is wrong with an instance and how to repair it. Policy is not considered here. */
-export function diagnose(instance: RepairInstance, given: InstanceNodes): InstanceDiagnosis {
+export function diagnoseInstance(instance: RepairInstance, given: InstanceNodes): InstanceDiagnosis {
   const nodes = giveUpRetiredSecondary(given);
   const { primary, secondary } = nodes;
   if (primary === undefined) return blockUnlistedNode('primary', instance.primary);
@@ -208,7 +208,8 @@ function diagnoseByNodes(
   }
 
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
-  const isFencingDue = primary.state === 'drained' && findFencingIncident(primary.tags) !== undefined;
+  const isFencingDue =
+    primary.state === 'drained' && findIncidentRequiringFencing(primary.tags) !== undefined;
   if (isFencingDue) {
     return toBlockedDiagnosis(
       'node-unknown',
@@ -278,13 +279,13 @@ function findRehearsal(
   const candidates = adminState === 'up' ? [secondary] : [secondary, primary];
   const node = candidates.find(
     (candidate) =>
-      candidate?.tags?.includes(REHEARSAL_TAG) === true && findTableState(candidate) !== 'online',
+      candidate?.tags?.includes(FENCING_REHEARSAL_TAG) === true && findTableState(candidate) !== 'online',
   );
   if (node === undefined) return undefined;
 
   const remedy = advise(
     `Wait for ${node.name}. If it does not come back, run`,
-    `gnt-node remove-tags ${node.name} ${REHEARSAL_TAG}`,
+    `gnt-node remove-tags ${node.name} ${FENCING_REHEARSAL_TAG}`,
   );
   return toBlockedDiagnosis('rehearsal', `${node.name} was fenced for a rehearsal`, remedy);
 }

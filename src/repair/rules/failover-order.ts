@@ -2,7 +2,7 @@
 
 import { findUnmetRequirement } from '../../ganeti/node-requirements.ts';
 import type {
-  PlannedAction,
+  PlannedInstanceAction,
   RepairConcurrencyLimits,
   RepairFacts,
   RepairInstance,
@@ -14,7 +14,10 @@ import { createRepairPriorityLookup } from './policy.ts';
 
 interface UrgentStep {
   readonly instance: RepairInstance;
-  readonly action: Pick<Extract<PlannedAction, { kind: 'repair' }>, 'step' | 'target' | 'memoryLimit'>;
+  readonly action: Pick<
+    Extract<PlannedInstanceAction, { kind: 'repair' }>,
+    'step' | 'target' | 'memoryLimit'
+  >;
 }
 
 /** The starts and failovers of one priority, which wait for the jobs of all higher priorities. */

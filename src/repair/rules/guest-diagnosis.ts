@@ -4,9 +4,9 @@ import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import type { InstanceState, UnusableDrbdCopy } from '../../instances/facts.ts';
 import {
-  describeState,
+  describeInstanceState,
   formatStopDuplicateCommand,
-  isObservedHealthy,
+  isInstanceObservedHealthy,
 } from '../../instances/rules/health.ts';
 import {
   describeAcceptedDataLoss,
@@ -246,14 +246,14 @@ function diagnoseUserDown(
   { name }: RepairInstance,
   state: Extract<InstanceState, { kind: 'user-down' }>,
 ): InstanceDiagnosis {
-  if (expected.kind === 'healthy') return { kind: 'healthy', because: describeState(state) };
+  if (expected.kind === 'healthy') return { kind: 'healthy', because: describeInstanceState(state) };
   if (!isMove(expected)) return expected;
 
   const remedy = advise(
     'To have it moved while it stays stopped, run',
     `gnt-instance shutdown --ignore-offline ${name}`,
   );
-  return toBlockedDiagnosis('user-down', `${expected.because}; ${describeState(state)}`, remedy);
+  return toBlockedDiagnosis('user-down', `${expected.because}; ${describeInstanceState(state)}`, remedy);
 }
 
 /**
@@ -360,7 +360,7 @@ function checkMirror(instance: RepairInstance): InstanceDiagnosis {
   const { primary, secondary, observed } = instance;
   const { state, mirror, badCopies = [], givenUp } = observed;
 
-  if (isObservedHealthy(state.kind, mirror)) {
+  if (isInstanceObservedHealthy(state.kind, mirror)) {
     if (state.kind === 'stopped') return { kind: 'healthy', because: 'it is stopped, as it should be' };
 
     const mirrorText = mirror === 'in-sync' ? ', and its mirror is in sync' : '';

@@ -2,15 +2,15 @@
 
 import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
-import { groupByInstance } from '../../instances/rules/jobs.ts';
+import { groupJobsByInstance } from '../../instances/rules/jobs.ts';
 import type { InstanceDiagnosis, RepairFacts, RepairInstance, RepairJob, RepairStepKind } from '../facts.ts';
-import { diagnose } from './diagnose.ts';
+import { diagnoseInstance } from './diagnose.ts';
 
 /** The prefix of the repair ID in a job's reason trail, by which later passes find the job. */
 const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
 
 /** Returns the `source` field of the reason trail entry that marks a job as part of this repair. */
-export function formatRepairReasonSource(repair: string): string {
+export function formatRepairReasonTrailSource(repair: string): string {
   return JOB_SOURCE_PREFIX + repair;
 }
 
@@ -30,7 +30,7 @@ export function formatTargetNodeReason(node: string): string {
 }
 
 /** Returns the node that `formatTargetNodeReason` has recorded in a reason trail. */
-export function readTargetNodeFromReasons(reasons: readonly string[] = []): string | undefined {
+export function readTargetNodeFromReasonTrail(reasons: readonly string[] = []): string | undefined {
   return reasons.find((text) => text.startsWith(CHOSEN_NODE_PREFIX))?.slice(CHOSEN_NODE_PREFIX.length);
 }
 
@@ -71,7 +71,7 @@ export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
       sorted.filter(({ tagsOnly }) => !tagsOnly),
       ({ repair }) => repair,
     ),
-    unfinished: groupByInstance(jobs.filter(({ status }) => status === 'unfinished')),
+    unfinished: groupJobsByInstance(jobs.filter(({ status }) => status === 'unfinished')),
   };
 }
 
@@ -83,7 +83,7 @@ export function explainObsoleteRepairJob(
 ): string | undefined {
   const primary = nodes.get(instance.primary);
   const secondary = nodes.get(instance.secondary ?? '');
-  const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode: true });
+  const diagnosis = diagnoseInstance(instance, { primary, secondary, hasOtherNode: true });
 
   // Check that the target node still takes instances. Ganeti does not check that for a failover which is
   // split into a change of the primary node and a start.

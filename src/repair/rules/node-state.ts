@@ -3,7 +3,7 @@
 
 import { isDead } from '../../cluster/rules/dead.ts';
 import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attributes.ts';
-import { isGoingDown } from '../../cluster/rules/members.ts';
+import { isRebootingOrPoweringOff } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { isGoneWithoutFencingProof, type NodeLivenessAnswer } from '../../cluster/rules/node-state.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
@@ -31,7 +31,7 @@ export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): Repa
     group,
     tags,
     ...judged,
-    ...(isGoingDown(evidence.state) && { isGoingDown: true }),
+    ...(isRebootingOrPoweringOff(evidence.state) && { isGoingDown: true }),
     ...(findUnwritableDirectory(evidence.state?.pacemaker) !== undefined && { isSick: true }),
   };
 }

@@ -1,11 +1,11 @@
 // Checks whether the state of the cluster, such as a pause, allows a repair step.
 
 import {
+  attributeActionToFailedNodes,
+  attributeActionToFencedNodes,
   findPermissionRefusal,
   type PermissionContext,
   type PermissionRefusal,
-  withFailedNodesAsCause,
-  withFencedNodesAsCause,
 } from '../../permissions/rules/table.ts';
 import type {
   InstanceDiagnosis,
@@ -36,9 +36,9 @@ export function getRepairStepPermissionContext(
   { situation, nowMs }: StepFacts,
 ): PermissionContext {
   const hasJustMoved = active?.type === 'failover' && Math.abs(nowMs - active.since * 1_000) < STARTS_MS;
-  if (step === 'start' && hasJustMoved) return withFencedNodesAsCause(situation);
+  if (step === 'start' && hasJustMoved) return attributeActionToFencedNodes(situation);
 
-  return withFailedNodesAsCause(situation, step === 'replace-secondary' ? secondary : primary);
+  return attributeActionToFailedNodes(situation, step === 'replace-secondary' ? secondary : primary);
 }
 
 /**

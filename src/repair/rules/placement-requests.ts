@@ -1,13 +1,13 @@
 // Translates repair steps into requests for `src/placement`.
 
-import type { PlacementFacts, PlacementRequest, ResourceNeed } from '../../placement/facts.ts';
+import type { InstanceResourceNeed, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
 import type { RepairFacts, RepairInstance, RepairStepKind, RetryNodePreferences } from '../facts.ts';
-import { groupOnlineNodes } from './diagnose.ts';
+import { indexOnlineNodesByNodeGroup } from './diagnose.ts';
 
 /** Returns the input of the placement rules, with the online nodes as targets. */
 export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
   const { nodes, freeResources, layout, advice, survey } = facts;
-  const targets = [...groupOnlineNodes(nodes)].flatMap(([group, names]) =>
+  const targets = [...indexOnlineNodesByNodeGroup(nodes)].flatMap(([group, names]) =>
     names.map((name) => ({ name, group, instances: 0, ...nodes.get(name), free: freeResources?.get(name) })),
   );
   return { targets, layout, advice, survey };
@@ -69,7 +69,7 @@ function listNeeds(
   step: RepairStepKind,
   instance: RepairInstance,
   willRun: boolean,
-): readonly ResourceNeed[] {
+): readonly InstanceResourceNeed[] {
   const { template, primary } = instance;
   const ownNodes = listNodesOfInstance(instance);
   const [, secondary] = ownNodes;
@@ -92,7 +92,7 @@ function listNeeds(
     case 'move':
       return [{ memory, disk, on: undefined, not: [primary] }];
     case 'reinstall': {
-      const onPrimary: ResourceNeed = { memory, disk, on: undefined, not: ownNodes };
+      const onPrimary: InstanceResourceNeed = { memory, disk, on: undefined, not: ownNodes };
       return template === 'drbd' ? [onPrimary, { ...onPrimary, memory: 0 }] : [onPrimary];
     }
   }

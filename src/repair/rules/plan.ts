@@ -1,30 +1,39 @@
 // Makes the repair plan for all instances, within the nodes' free resources and the limits on parallel
 // repairs.
 
-import { findPermissionRefusal, isAllowed, withFailedNodesAsCause } from '../../permissions/rules/table.ts';
-import type { FoundPlacement, Placement, PlacementRequest } from '../../placement/facts.ts';
+import {
+  attributeActionToFailedNodes,
+  findPermissionRefusal,
+  isAllowed,
+} from '../../permissions/rules/table.ts';
+import type { PlacementRequest, PlacementResult, SuccessfulPlacement } from '../../placement/facts.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { placeInstances } from '../../placement/rules/place.ts';
 import type {
-  ExplainedRepairWait,
   InstanceRepairPlan,
   RepairAction,
   RepairFacts,
   RepairInstance,
   RepairPlan,
   RepairStepKind,
+  RepairWaitExplanation,
   TagChange,
 } from '../facts.ts';
 import { applyTagChange, diffTags, RunningRepairCounter, readRepairTagState } from '../tags.ts';
 import {
+  createWaitDecision,
   decideInstanceRepair,
-  decideToWait,
   findRepairJobs,
-  type InstanceDecision,
+  type InstanceRepairDecision,
   type InstanceRepairFacts,
   listPendingRepairs,
 } from './decide.ts';
-import { diagnose, getStorageKind, groupOnlineNodes, hasOtherOnlineNode } from './diagnose.ts';
+import {
+  diagnoseInstance,
+  getStorageKind,
+  hasOtherOnlineNode,
+  indexOnlineNodesByNodeGroup,
+} from './diagnose.ts';
 import { indexJobs, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
 import { findWhyRepairStepIsForbidden } from './permission.ts';
 import {
@@ -53,7 +62,7 @@ function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes'
 }
 
 interface DecidedCase extends InstanceRepairFacts {
-  readonly decided: InstanceDecision;
+  readonly decided: InstanceRepairDecision;
 }
 
 /**
@@ -62,7 +71,10 @@ interface DecidedCase extends InstanceRepairFacts {
  *
  * @param cases The decided instances, the most important first.
  */
-function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly InstanceDecision[] {
+function scheduleRepairs(
+  cases: readonly DecidedCase[],
+  facts: RepairFacts,
+): readonly InstanceRepairDecision[] {
   const placements = placeInstances(toPlacementFacts(facts), listRequests(cases, facts));
   const running = countRunning(cases, facts);
   const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
@@ -81,7 +93,7 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
       ? running.findZeroLimit()
       : (findCleanup(interrupted, nodes) ?? running.findExceededLimit(nodes));
     if (limitWait !== undefined) {
-      return decideToWait(state, {
+      return createWaitDecision(state, {
         ...limitWait,
         because: `${decided.because}; it waits: ${limitWait.because}`,
       });
@@ -102,10 +114,10 @@ function createsDisks(step: RepairStepKind): boolean {
  * started on its current node.
  */
 function applyPlacement(
-  decided: InstanceDecision,
+  decided: InstanceRepairDecision,
   instance: RepairInstance,
-  placement: Placement | undefined,
-): InstanceDecision {
+  placement: PlacementResult | undefined,
+): InstanceRepairDecision {
   const { action, state } = decided;
   if (placement === undefined) return decided;
 
@@ -120,14 +132,17 @@ function applyPlacement(
   const lack = placement.isLacking ? { lack: placement.because } : {};
   if (isAnnounced(decided)) return { ...decided, ...lack, because };
   if (action.kind !== 'repair') return decided;
-  return { ...decideToWait(state, { wait: 'no-resources', because }), ...lack };
+  return { ...createWaitDecision(state, { wait: 'no-resources', because }), ...lack };
 }
 
 /**
  * Handles a retried repair for which no target node is available now. As `retry.otherwise` says, the guest is
  * started on its current node or waits. Returns undefined if no such fallback applies.
  */
-function decideRetryFallback(decided: InstanceDecision, placement: Placement): InstanceDecision | undefined {
+function decideRetryFallback(
+  decided: InstanceRepairDecision,
+  placement: PlacementResult,
+): InstanceRepairDecision | undefined {
   const { action, state, because } = decided;
   if (action.kind !== 'repair' || action.retry?.otherwise === undefined) return undefined;
 
@@ -136,16 +151,16 @@ function decideRetryFallback(decided: InstanceDecision, placement: Placement): I
   if (hasAvailableNode) return undefined;
 
   if (otherwise === 'start') return { ...decided, action: { ...action, step: 'start', retry: undefined } };
-  return decideToWait(state, state === 'failed' ? { ...otherwise, because } : otherwise);
+  return createWaitDecision(state, state === 'failed' ? { ...otherwise, because } : otherwise);
 }
 
 /** Adds the chosen nodes to a step, together with the placement rules that the choice breaks. */
 function assignNodes(
-  decided: InstanceDecision,
+  decided: InstanceRepairDecision,
   action: RepairAction,
   instance: RepairInstance,
-  fit: FoundPlacement,
-): InstanceDecision {
+  fit: SuccessfulPlacement,
+): InstanceRepairDecision {
   const [target, mirror] = listChosenNodes(action.step, instance, fit);
   const placed = { ...action, target };
   if (mirror) placed.mirror = mirror;
@@ -167,7 +182,7 @@ function assignNodes(
 function findCleanup(
   interrupted: readonly InstanceRepairFacts[],
   nodes: readonly string[],
-): ExplainedRepairWait | undefined {
+): RepairWaitExplanation | undefined {
   const first = interrupted.find(({ instance }) =>
     listNodesOfInstance(instance).some((node) => nodes.includes(node)),
   );
@@ -177,7 +192,7 @@ function findCleanup(
 }
 
 /** Whether the decision only writes the tags that begin a new repair, and does not repair anything yet. */
-function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action'>): boolean {
+function isAnnounced({ state, action }: Pick<InstanceRepairDecision, 'state' | 'action'>): boolean {
   return state === 'needs-repair' && action.kind === 'tag';
 }
 
@@ -229,7 +244,7 @@ function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedC
 function listChosenNodes(
   step: RepairStepKind,
   instance: RepairInstance,
-  fit: FoundPlacement,
+  fit: SuccessfulPlacement,
 ): readonly (string | undefined)[] {
   if (createsDisks(step)) return fit.named ?? [];
   return step === 'move' || getStorageKind(instance) === 'shared' ? [fit.node] : [];
@@ -241,7 +256,7 @@ function listChosenNodes(
  */
 function isReservationNeeded(
   instanceCase: InstanceRepairFacts,
-  { state, action }: InstanceDecision,
+  { state, action }: InstanceRepairDecision,
 ): boolean {
   const { active } = instanceCase.records;
   if (active !== undefined && action.kind === 'wait' && action.wait === 'no-resources') {
@@ -337,7 +352,7 @@ function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createRepairPriorityLookup(facts);
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
-  const onlineNodes = groupOnlineNodes(nodes);
+  const onlineNodes = indexOnlineNodesByNodeGroup(nodes);
   const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
 
   const cases: (InstanceRepairFacts & { readonly importance: RepairPrioritySortKey })[] = [];
@@ -345,14 +360,14 @@ function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
     const primary = nodes.get(instance.primary);
     const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
     const hasOtherNode = primary !== undefined && hasOtherOnlineNode(onlineNodes, primary);
-    const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode });
+    const diagnosis = diagnoseInstance(instance, { primary, secondary, hasOtherNode });
     const records = readRepairTagState(instance.tags);
     if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
 
     const importance = importanceOf(instance, records.active?.since);
     const stopped = findWhyRepairStepIsForbidden(instance, diagnosis, records.active, facts)?.text;
     const noMove = findPermissionRefusal(
-      withFailedNodesAsCause(facts.situation, instance.primary),
+      attributeActionToFailedNodes(facts.situation, instance.primary),
       'move-instance',
     )?.text;
     const policy = policyOf(instance);

@@ -9,13 +9,13 @@ import { isFormerNodeOrVolumeTag } from '../../state/former-node-tags.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
   type InstanceDiagnosis,
-  type PolicySource,
   REPAIR_TYPES,
   type RepairableDiagnosis,
   type RepairFacts,
   type RepairInstance,
   type RepairPlan,
   type RepairPolicy,
+  type RepairPolicyTagOwner,
   type RepairType,
 } from '../facts.ts';
 import {
@@ -104,7 +104,7 @@ export function listTagWarnings(facts: TaggedClusterObjects): readonly Problem[]
 
 /** Returns the warnings about the tags of one object. */
 function checkTags(
-  on: PolicySource,
+  on: RepairPolicyTagOwner,
   tags: readonly string[],
   clusterPriority: number | undefined,
 ): readonly Problem[] {
@@ -140,7 +140,7 @@ function checkTags(
   return warnings;
 }
 
-function describeBadTag(on: PolicySource, tag: string, effect: string, remedy: Remedy): Problem {
+function describeBadTag(on: RepairPolicyTagOwner, tag: string, effect: string, remedy: Remedy): Problem {
   const subject = on.object === 'cluster' ? `cluster tag ${tag}` : `tag ${tag} of ${on.object} ${on.name}`;
   return { code: Reason.invalidRepairTag, text: `The ${subject} ${effect}`, remedy };
 }
@@ -162,7 +162,7 @@ function checkPriority(tag: string, effective = -1, limit?: number): string | un
  * Returns why a repair tag has no effect on this kind of Ganeti object, as the end of a sentence, or
  * undefined if the tag is valid there.
  */
-function checkPlace({ object }: PolicySource, tag: string): string | undefined {
+function checkPlace({ object }: RepairPolicyTagOwner, tag: string): string | undefined {
   const isRecord = ['unclear', 'pending', 'result'].includes(parseRepairTag(tag)?.kind ?? '');
   const isValidAnywhere = !isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY_TAG);
   if (isValidAnywhere) return undefined;
@@ -188,7 +188,7 @@ type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;
  */
 function createTagLookup<Value>(
   { clusterTags, groups, nodes }: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
-  read: (tags: readonly string[], from: PolicySource) => Value | undefined,
+  read: (tags: readonly string[], from: RepairPolicyTagOwner) => Value | undefined,
 ): (instance: TaggedInstance) => Value | undefined {
   const ofCluster = read(clusterTags, CLUSTER_POLICY_SOURCE);
   const ofGroups = new Map(
@@ -204,7 +204,7 @@ export function createPolicyLookup(
   facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'nodes'>,
 ): (instance: TaggedInstance & { readonly secondary?: string | undefined }) => RepairPolicy {
   const byTags = createTagLookup(facts, (tags, from) => {
-    const policy = readPolicy(tags, from, facts.nowMs);
+    const policy = readRepairPolicyFromTags(tags, from, facts.nowMs);
     return policy.kind === 'none' ? undefined : policy;
   });
 
@@ -225,7 +225,11 @@ export function createPolicyLookup(
 }
 
 /** Returns the policy that the tags of one object set, or `none`. The most restrictive tag wins. */
-export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: number): RepairPolicy {
+export function readRepairPolicyFromTags(
+  tags: readonly string[],
+  from: RepairPolicyTagOwner,
+  nowMs: number,
+): RepairPolicy {
   // Sort the tags, which Ganeti returns in no fixed order, so that every repair pass reports the same one of
   // several equivalent tags.
   const parsed = tags
@@ -317,6 +321,6 @@ function findHighestPriority(tags: readonly string[], limit = Number.POSITIVE_IN
 }
 
 /** Returns the command that removes the tag from this object. */
-export function formatRemoveTagsCommand({ object, name }: PolicySource, tag: string): string {
+export function formatRemoveTagsCommand({ object, name }: RepairPolicyTagOwner, tag: string): string {
   return object === 'cluster' ? `gnt-cluster remove-tags ${tag}` : `gnt-${object} remove-tags ${name} ${tag}`;
 }

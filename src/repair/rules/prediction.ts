@@ -58,7 +58,7 @@ export type InstanceFailoverPrediction = {
 /**
  * Returns the repair planner's input as it would be just after these nodes were fenced and marked offline.
  */
-export function assumeNodeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
+export function simulateNodeFailureInRepairFacts(facts: RepairFacts, failed: readonly string[]): RepairFacts {
   const toOffline = (node: RepairNode): RepairNode =>
     failed.includes(node.name) ? { ...node, state: 'dead' } : node;
 
@@ -93,7 +93,10 @@ export function predictInstanceFailovers(
   facts: RepairFacts,
   failed: readonly string[],
 ): readonly InstanceFailoverPrediction[] {
-  const repairPlan = planRepairsWithTagChanges(assumeNodeFailure(facts, failed), () => 'prediction');
+  const repairPlan = planRepairsWithTagChanges(
+    simulateNodeFailureInRepairFacts(facts, failed),
+    () => 'prediction',
+  );
   const plans = new Map(repairPlan.instances.map((plan) => [plan.instance, plan]));
 
   const predictions: InstanceFailoverPrediction[] = [];

@@ -1,7 +1,7 @@
 // Lists the problems in a repair plan for the administrator, and merges those with the same cause.
 
 import { formatTruncatedList } from '../../env/format.ts';
-import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
+import { isGuestAbsent, toInstanceStateForDisplay } from '../../instances/rules/health.ts';
 import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -102,7 +102,7 @@ export function listInstanceProblems(
   overdueSinceMs?: number,
 ): readonly Problem[] {
   const { name, observed } = plan.subject;
-  const heading = toShownState(observed.state) === 'down' ? `${name} is down` : name;
+  const heading = toInstanceStateForDisplay(observed.state) === 'down' ? `${name} is down` : name;
   const remedy = adviseOnUnhealthyInstance(plan, nodes, findPermissionRefusal(situation, 'start-instance'));
   const common = {
     instances: [name],
@@ -125,7 +125,7 @@ export function listInstanceProblems(
 
 function listCodes(plan: InstanceRepairPlan): readonly ReasonCode[] {
   // For an instance that was stopped on purpose, report a delayed repair rather than an outage.
-  const isStopped = toShownState(plan.subject.observed.state) === 'stopped';
+  const isStopped = toInstanceStateForDisplay(plan.subject.observed.state) === 'stopped';
   const codes = [findRepairCode(plan), findGuestFaultCode(plan)]
     .filter((code) => code !== undefined)
     .map((code) => (code === Reason.instanceDown && isStopped ? Reason.repairTooSlow : code));
@@ -138,7 +138,9 @@ function chooseOverdueCode(
 ): ReasonCode {
   if (codes.includes(Reason.repairNodeMayBeUp)) return Reason.repairNodeMayBeUp;
   if (adminState !== 'up' || !isGuestAbsent(observed.state)) return Reason.repairTooSlow;
-  return toShownState(observed.state) === 'unknown' ? Reason.instanceLocationUnknown : Reason.instanceDown;
+  return toInstanceStateForDisplay(observed.state) === 'unknown'
+    ? Reason.instanceLocationUnknown
+    : Reason.instanceDown;
 }
 
 /**
@@ -163,7 +165,7 @@ function toInstanceCause(plan: InstanceRepairPlan, remedy: Remedy): string {
   const { state, policy, diagnosis, lack, subject } = plan;
   const observed = subject.observed.state;
   const common = [
-    toShownState(observed) === 'down',
+    toInstanceStateForDisplay(observed) === 'down',
     findRepairObstacle(plan),
     remedy.map(({ text }) => text),
   ];

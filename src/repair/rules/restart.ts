@@ -1,13 +1,13 @@
 // Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
 import type {
-  ExplainedRepairWait,
   RepairableDiagnosis,
   RepairFacts,
   RepairJob,
   RepairPolicy,
   RepairStepKind,
   RepairType,
+  RepairWaitExplanation,
   RetryNodePreferences,
 } from '../facts.ts';
 import type { RepairTagState } from '../tags.ts';
@@ -46,7 +46,7 @@ const QUIET_MS = 3_600_000;
  * @param jobs The ended jobs of one repair, oldest first.
  * @param step The step that the guest needs now.
  */
-export function listFailedAttempts(
+export function listFailedStartAttempts(
   jobs: readonly RepairJob[],
   step: 'start' | 'failover',
   { nowMs, instance }: Pick<RepairRetryFacts, 'nowMs' | 'instance'>,
@@ -100,7 +100,7 @@ export type NextRepairAttempt =
       readonly instead?: { readonly step: RepairStepKind; readonly because: string };
       readonly retry?: RetryNodePreferences;
     }
-  | ({ readonly kind: 'wait' } & ExplainedRepairWait);
+  | ({ readonly kind: 'wait' } & RepairWaitExplanation);
 
 /**
  * Decides where and when to try again to start a guest that is down.
@@ -108,10 +108,10 @@ export type NextRepairAttempt =
  * Untried nodes are tried at once. A node on which the guest has failed is retried only after a backoff.
  * Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
  *
- * @param failures The result of `listFailedAttempts`.
+ * @param failures The result of `listFailedStartAttempts`.
  * @param type The type of the pending repair.
  */
-export function decideRestart(
+export function decideNextStartAttempt(
   failures: readonly RepairJob[],
   type: RepairType,
   diagnosis: RepairableDiagnosis,
@@ -151,7 +151,7 @@ export function decideRestart(
   return { kind: 'go', instead, retry: { ...retry, otherwise: isPrimaryResting ? wait : 'start' } };
 }
 
-function describeBackoff(last: RepairJob, backoffMs: number): ExplainedRepairWait {
+function describeBackoff(last: RepairJob, backoffMs: number): RepairWaitExplanation {
   const seconds = Math.ceil(backoffMs / 1_000);
   return {
     wait: last.noResources ? 'no-resources' : 'retry-later',

@@ -5,7 +5,7 @@ import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { OPCODES_CONTINUING_AFTER_RESYNC } from '../../ganeti/resync-jobs.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
-import type { ExplainedRepairWait, InstanceRepairPlan, RepairFacts, RepairInstance } from '../facts.ts';
+import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairWaitExplanation } from '../facts.ts';
 import { isStartOrFailover, readRepairId } from './jobs.ts';
 import { mayStartRepair } from './policy.ts';
 
@@ -15,10 +15,10 @@ import { mayStartRepair } from './policy.ts';
  * needs a full copy.
  * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
  */
-export function findReplaceSecondaryDelay(
+export function findReasonToDelayReplaceSecondary(
   { primary, secondary = '', observed }: RepairInstance,
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
-): ExplainedRepairWait | undefined {
+): RepairWaitExplanation | undefined {
   const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
   const isSecondaryOffline = state === 'dead' || state === 'offline-running';
   if (!isSecondaryOffline || changedMs === undefined) return undefined;

@@ -1,19 +1,19 @@
 // Decides from the ended jobs of a repair whether it continues, waits, or has failed.
 
 import type {
-  ExplainedRepairWait,
   PendingRepair,
   RepairableDiagnosis,
   RepairJob,
   RepairStepKind,
   RepairType,
+  RepairWaitExplanation,
 } from '../facts.ts';
 import {
   countTrailingMatchingJobs,
-  decideRestart,
+  decideNextStartAttempt,
   describeJobOutcome,
   hasJobEndedWithin,
-  listFailedAttempts,
+  listFailedStartAttempts,
   type NextRepairAttempt,
   type RepairRetryFacts,
 } from './restart.ts';
@@ -107,7 +107,7 @@ function decideAfterFailure(
   nowMs: number,
 ): RetryDecision {
   const outcomeText = describeJobOutcome(last);
-  const retryAfter = (delayMs: number, wait: ExplainedRepairWait['wait']): RetryDecision => {
+  const retryAfter = (delayMs: number, wait: RepairWaitExplanation['wait']): RetryDecision => {
     const because = `${outcomeText}; the next attempt starts ${delayMs / 1_000} s after that`;
     return hasJobEndedWithin(last, delayMs, nowMs) ? { kind: 'wait', wait, because } : { kind: 'go' };
   };
@@ -138,7 +138,7 @@ function decideAfterFailure(
  *
  * @param jobs All jobs of this repair, oldest first. All must have ended.
  */
-export function decideNextAttempt(
+export function decideNextRepairAttempt(
   jobs: readonly RepairJob[],
   { type }: PendingRepair,
   diagnosis: RepairableDiagnosis,
@@ -154,7 +154,7 @@ export function decideNextAttempt(
     if (last.status === 'success' && mayHaveDoneStep && isResultFresh(last, facts.nowMs)) {
       return waitForResult(last);
     }
-    return decideRestart(listFailedAttempts(jobs, step, facts), type, diagnosis, facts);
+    return decideNextStartAttempt(listFailedStartAttempts(jobs, step, facts), type, diagnosis, facts);
   }
 
   // Consider only the jobs after the last start, so that failed starts do not use up the retries of a

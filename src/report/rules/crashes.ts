@@ -3,7 +3,7 @@
 import { formatTime, formatTruncatedList } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import type { InstanceState } from '../../instances/facts.ts';
-import type { InstancesSnapshot, Membership } from '../../instances/observe.ts';
+import type { InstancesSnapshot, PacemakerMembership } from '../../instances/observe.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
@@ -31,7 +31,7 @@ export interface ExitedGuestProcess extends LastSeenGuestProcess {
 
 export interface GuestCrashDetectionFacts {
   readonly instancesSnapshot: Pick<InstancesSnapshot, 'cluster' | 'instances' | 'askedMs'>;
-  readonly membership: Membership;
+  readonly membership: PacemakerMembership;
 }
 
 interface GuestChanges {

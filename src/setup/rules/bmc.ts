@@ -105,7 +105,7 @@ function isInNetwork(address: string, network: string | undefined): boolean {
 }
 
 /** Returns the /24 network that contains all proposed addresses, or undefined if there is none. */
-export function findCommonNetwork(proposals: readonly BmcAddressProposal[]): string | undefined {
+export function findCommonBmcSubnet(proposals: readonly BmcAddressProposal[]): string | undefined {
   const [network, ...others] = new Set(proposals.map(({ address }) => address.replace(/\d+$/, '0/24')));
   return others.length === 0 ? network : undefined;
 }

@@ -14,7 +14,7 @@ import {
 } from './config-values.ts';
 import { readMembersIfWrittenBySetup } from './corosync.ts';
 import type { SetupFacts } from './facts.ts';
-import { isManagedClusterRunning } from './plan.ts';
+import { isClusterCreatedBySetupRunning } from './plan.ts';
 import { findMasterHostReport, isConfiguredAsRemote } from './remote.ts';
 
 /** Returns the host of the quorum device to set up, false to remove the device, or undefined to leave it. */
@@ -52,7 +52,7 @@ export function decideWatchdogChange(
   );
   if (!isArmed) return isOn ? false : undefined;
 
-  const isAlreadyOff = wanted === 'false' && !isOn && isManagedClusterRunning(facts);
+  const isAlreadyOff = wanted === 'false' && !isOn && isClusterCreatedBySetupRunning(facts);
   if (wanted === undefined || isAlreadyOff) return undefined;
 
   return wanted === 'true';

@@ -5,7 +5,7 @@
 import { SETTINGS, type SettingValueSchema } from '../../cluster/rules/settings.ts';
 import { SETUP_EXAMPLE_FILE } from '../../env/paths.ts';
 import { MIN_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
-import { DEFAULT_MAX_MEMBERS } from './remote.ts';
+import { DEFAULT_MAX_COROSYNC_MEMBERS } from './remote.ts';
 
 /** The validation rule of a key. With `mapOf`, the key holds a map from node or option names to values. */
 export type ConfigKeyRule = SettingValueSchema & { readonly mapOf?: 'NODE' | 'OPTION' };
@@ -49,7 +49,7 @@ export const CONFIG_KEYS = {
     // Fewer than three members have no quorum after a failure. Pacemaker supports up to 32.
     min: 3,
     max: 32,
-    default: DEFAULT_MAX_MEMBERS,
+    default: DEFAULT_MAX_COROSYNC_MEMBERS,
     description: 'How many nodes become full members. Further nodes become remote nodes.',
   },
   'corosync.token': {

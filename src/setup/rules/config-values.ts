@@ -1,7 +1,7 @@
 // The parsed content of the configuration file, and the validation that involves more than one key.
 
 import type { Failure } from '../../env/attempt.ts';
-import { findUnsafeDevice, isNonSecretOption } from '../../fencing/rules.ts';
+import { findWhyDevicesAreUnsafeToQuery, isNonSecretOption } from '../../fencing/rules.ts';
 import { resolveName } from '../../ganeti/names.ts';
 import {
   type CONFIG_KEYS,
@@ -12,11 +12,11 @@ import {
 } from './config-schema.ts';
 
 /** A map in the configuration file, from the name of a node or an option to its value. */
-export type ValuesByNodeOrOption = Readonly<Record<string, string>>;
+export type ConfigStringMap = Readonly<Record<string, string>>;
 
 type ValuesOf<Rules> = {
   readonly [Key in keyof Rules]?: Rules[Key] extends { mapOf: string }
-    ? ValuesByNodeOrOption
+    ? ConfigStringMap
     : Rules[Key] extends { type: 'list' }
       ? readonly string[]
       : string;
@@ -52,7 +52,7 @@ export function toConfigMistake(message: string, key?: string): ConfigMistake {
  * @param nodes The names of all nodes in Ganeti. `node` need not be among them.
  */
 export function findMapKeyMatchingNodeName(
-  pairs: ValuesByNodeOrOption | undefined,
+  pairs: ConfigStringMap | undefined,
   node: string,
   nodes: readonly string[],
 ): string | undefined {
@@ -159,7 +159,7 @@ function checkDevice(device: FenceDeviceSettings, index: number): ConfigMistake 
 function checkOptions(device: FenceDeviceSettings, index: number): ConfigMistake | undefined {
   for (const [name, value] of Object.entries(device.options ?? {})) {
     const key = toFenceDeviceConfigKey(index, 'options', name);
-    const danger = findUnsafeDevice([{ node: '', agent: '', options: { [name]: value } }]);
+    const danger = findWhyDevicesAreUnsafeToQuery([{ node: '', agent: '', options: { [name]: value } }]);
     if (danger !== undefined) return toConfigMistake(danger, key);
 
     // Secrets must stay out of the configuration file. Fence agents have too many secret options to list, so

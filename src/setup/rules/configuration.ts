@@ -78,7 +78,7 @@ function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean):
  *
  * @param remote Pacemaker's names of the remote nodes.
  */
-export function toSetupStepsWithWaits(
+export function planStepsToApplyCibFragments(
   parts: readonly CibFragment[],
   remote: readonly string[],
 ): readonly SetupStep[] {

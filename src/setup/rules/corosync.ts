@@ -7,21 +7,21 @@ import {
   listLinks,
   listLinksWithOutdatedAddress,
   parseCorosyncNodes,
+  updateGanetiAddressesComment,
   WRITTEN_BY_SETUP_HEADER,
-  withGanetiAddressesComment,
 } from '../../pacemaker/corosync-conf.ts';
 import {
   type ConfItem,
   type ConfSection,
   changeSection,
+  createConfSection,
+  createConfSetting,
   formatConf,
   listSectionsNamed,
   listSettings,
   parseConf,
   readConfValue,
-  section,
-  setting,
-  withSetting,
+  setOrRemoveConfSetting,
 } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
 import type { SetupFacts, SetupNode } from './facts.ts';
@@ -80,16 +80,19 @@ export function planCorosyncConf(facts: SetupFacts): string {
 function createConf(clusterName: string): readonly ConfItem[] {
   return [
     { kind: 'text', text: WRITTEN_BY_SETUP_HEADER },
-    section('totem', [
-      setting('version', 2),
-      setting('cluster_name', clusterName),
-      setting('transport', 'knet'),
-      setting('crypto_cipher', 'aes256'),
-      setting('crypto_hash', 'sha256'),
+    createConfSection('totem', [
+      createConfSetting('version', 2),
+      createConfSetting('cluster_name', clusterName),
+      createConfSetting('transport', 'knet'),
+      createConfSetting('crypto_cipher', 'aes256'),
+      createConfSetting('crypto_hash', 'sha256'),
     ]),
-    section('nodelist', []),
-    section('quorum', [setting('provider', 'corosync_votequorum')]),
-    section('logging', [setting('to_syslog', 'yes'), setting('to_stderr', 'no')]),
+    createConfSection('nodelist', []),
+    createConfSection('quorum', [createConfSetting('provider', 'corosync_votequorum')]),
+    createConfSection('logging', [
+      createConfSetting('to_syslog', 'yes'),
+      createConfSetting('to_stderr', 'no'),
+    ]),
   ];
 }
 
@@ -100,19 +103,21 @@ function createConf(clusterName: string): readonly ConfItem[] {
 function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): ConfSection {
   const isFresh = report !== undefined && !isWrittenBySetup(report.corosyncConf);
 
-  let items = withSetting(old.items, 'name', report?.hostname ?? old.name);
-  items = withSetting(items, 'nodeid', old.id);
-  for (const { key, to } of listLinksWithOutdatedAddress(old, addresses)) items = withSetting(items, key, to);
+  let items = setOrRemoveConfSetting(old.items, 'name', report?.hostname ?? old.name);
+  items = setOrRemoveConfSetting(items, 'nodeid', old.id);
+  for (const { key, to } of listLinksWithOutdatedAddress(old, addresses)) {
+    items = setOrRemoveConfSetting(items, key, to);
+  }
 
   for (const [link, address] of addresses.entries()) {
     const key = `ring${link}_addr`;
     const isUsed = listLinks(items).some(([, used]) => used === address);
     if (!isUsed && (isFresh || readConfValue(items, key) === undefined)) {
-      items = withSetting(items, key, address);
+      items = setOrRemoveConfSetting(items, key, address);
     }
   }
 
-  return section('node', withGanetiAddressesComment(items, addresses));
+  return createConfSection('node', updateGanetiAddressesComment(items, addresses));
 }
 
 /**
@@ -130,8 +135,8 @@ export function hasChangedLinkAddresses(before: string, after: string): boolean 
 
 function planTimeouts(totem: readonly ConfItem[], tokenMs: number | undefined): readonly ConfItem[] {
   const coefficient = readConfValue(totem, 'token_coefficient') ?? TOKEN_COEFFICIENT_MS;
-  const withToken = tokenMs === undefined ? totem : withSetting(totem, 'token', tokenMs);
-  return withSetting(withToken, 'token_coefficient', coefficient);
+  const withToken = tokenMs === undefined ? totem : setOrRemoveConfSetting(totem, 'token', tokenMs);
+  return setOrRemoveConfSetting(withToken, 'token_coefficient', coefficient);
 }
 
 /** Adds, updates or removes the quorum device in the `quorum` section. */
@@ -144,13 +149,13 @@ function withDevice(quorum: readonly ConfItem[], qdevice: SetupFacts['qdevice'])
   // `ffsplit` gives its vote to exactly one half. With `tls: required`, no other machine can pose as the
   // device.
   const defaults = [
-    setting('model', 'net'),
-    setting('votes', 1),
-    section('net', [setting('algorithm', 'ffsplit')]),
+    createConfSetting('model', 'net'),
+    createConfSetting('votes', 1),
+    createConfSection('net', [createConfSetting('algorithm', 'ffsplit')]),
   ];
   return changeSection(quorum, 'device', (device) =>
     changeSection(device.length > 0 ? device : defaults, 'net', (net) =>
-      withSetting(withSetting(net, 'host', qdevice.host), 'tls', 'required'),
+      setOrRemoveConfSetting(setOrRemoveConfSetting(net, 'host', qdevice.host), 'tls', 'required'),
     ),
   );
 }
@@ -163,7 +168,7 @@ function planQuorum(quorum: readonly ConfItem[], members: number): readonly Conf
   if (readConfValue(quorum, 'two_node') === '0') return quorum;
 
   const isNeeded = members === 2 && listSectionsNamed(quorum, 'device').length === 0;
-  return withSetting(quorum, 'two_node', isNeeded ? 1 : undefined);
+  return setOrRemoveConfSetting(quorum, 'two_node', isNeeded ? 1 : undefined);
 }
 
 /**
@@ -194,7 +199,7 @@ export function explainUnusableCorosyncConf(conf: string, tokenMs: number | unde
  * Whether two corosync.conf files differ in anything but their members. If so, copying one file over the
  * other would lose a setting.
  */
-export function haveDifferentSettings(first: string, second: string): boolean {
+export function doCorosyncConfsDiffer(first: string, second: string): boolean {
   const listOf = (conf: string): string =>
     listSettings(parseConf(conf))
       .filter(([path]) => !/^(nodelist\.node(\.(name|nodeid|ring\d_addr))?|quorum\.two_node)$/.test(path))

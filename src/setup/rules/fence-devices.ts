@@ -13,7 +13,7 @@ import {
 import {
   buildPasswordFileOptions,
   type FenceDevice,
-  findUnsafeDevice,
+  findWhyDevicesAreUnsafeToQuery,
   needsPasswordFile,
   sharesPowerWithNode,
 } from '../../fencing/rules.ts';
@@ -25,15 +25,15 @@ import { toFenceDeviceConfigKey } from './config-schema.ts';
 import {
   type ConfigFileValues,
   type ConfigMistake,
+  type ConfigStringMap,
   type FenceDeviceSettings,
   findMapKeyMatchingNodeName,
   toConfigMistake,
-  type ValuesByNodeOrOption,
 } from './config-values.ts';
 import { planCorosyncConf } from './corosync.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 import { isConfiguredAsRemote, isNameOfNode } from './remote.ts';
-import type { SharedFiles } from './shared-files.ts';
+import type { DistributedFiles } from './shared-files.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
 export type FenceDevicePlan =
@@ -45,7 +45,7 @@ export const EMPTY_FENCE_DEVICE_PLAN = { kind: 'planned', devices: [] } as const
 /** The configuration file, and the secrets that it names. */
 interface DeviceInput {
   readonly entries: ConfigFileValues;
-  readonly copies: SharedFiles;
+  readonly copies: DistributedFiles;
 }
 
 /**
@@ -67,13 +67,13 @@ export function toFenceAgentName({ agent = '' }: FenceDeviceSettings): string {
 }
 
 /** Parses ADDRESS or ADDRESS:PORT into agent options. An IPv6 address has several colons, and no port. */
-function parseAddress(address: string): ValuesByNodeOrOption {
+function parseAddress(address: string): ConfigStringMap {
   const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
   return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
 }
 
 /** Formats a device's `ip` and `ipport` options as ADDRESS or ADDRESS:PORT. */
-function formatAddress({ ip, ipport }: ValuesByNodeOrOption): string | undefined {
+function formatAddress({ ip, ipport }: ConfigStringMap): string | undefined {
   return ipport === undefined || ip?.includes(':') !== false ? ip : `${ip}:${ipport}`;
 }
 
@@ -93,7 +93,7 @@ export function listDevicePasswordFiles(device: FenceDevice): readonly string[] 
 }
 
 /** Parses lines of the form NAME=VALUE, skipping comments. Returns undefined if any line has another form. */
-export function parseOptionsFile(text = ''): ValuesByNodeOrOption | undefined {
+export function parseOptionsFile(text = ''): ConfigStringMap | undefined {
   const lines = text.split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
   const pairs = lines.map((line) => /^(\w+)=(.*)$/s.exec(line)?.slice(1));
   return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
@@ -107,7 +107,7 @@ export function parseOptionsFile(text = ''): ValuesByNodeOrOption | undefined {
  */
 function findAgentMistake(entry: FenceDeviceSettings, index: number): ConfigMistake | undefined {
   const agent = toFenceAgentName(entry);
-  const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
+  const unsafe = findWhyDevicesAreUnsafeToQuery([{ node: '', agent, options: {} }]);
   if (unsafe !== undefined) return toConfigMistake(unsafe, toFenceDeviceConfigKey(index, 'agent'));
 
   if (index > 0 && sharesPowerWithNode({ agent })) {
@@ -137,7 +137,7 @@ function findAgentMistake(entry: FenceDeviceSettings, index: number): ConfigMist
 function findOptionMistake(
   entry: FenceDeviceSettings,
   index: number,
-  secretOptions: ValuesByNodeOrOption,
+  secretOptions: ConfigStringMap,
 ): ConfigMistake | undefined {
   const taken: string[] = [];
   if (entry.nodes !== undefined) taken.push('ip');
@@ -157,7 +157,7 @@ function findOptionMistake(
   const misplaced = [...taken, 'password', 'passwd'].find((name) => name in secretOptions);
   const message = misplaced
     ? `remove ${misplaced} from that file, because it has a key of its own`
-    : findUnsafeDevice([{ node: '', agent: toFenceAgentName(entry), options: secretOptions }]);
+    : findWhyDevicesAreUnsafeToQuery([{ node: '', agent: toFenceAgentName(entry), options: secretOptions }]);
   return message === undefined
     ? undefined
     : toConfigMistake(message, toFenceDeviceConfigKey(index, 'options-file'));
@@ -175,7 +175,7 @@ function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; re
 
 /** Looks up a node in a per-node setting, such as the map of BMC addresses. `node` is a Ganeti name. */
 function findValue(
-  pairs: ValuesByNodeOrOption | undefined,
+  pairs: ConfigStringMap | undefined,
   node: string,
   { nodes }: SetupFacts,
 ): string | undefined {
@@ -196,7 +196,7 @@ function adviseAddress(index: number, node: string, address = 'ADDRESS'): string
  *
  * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.
  */
-export function planDevices(
+export function planFenceDeviceResources(
   { entries, copies }: DeviceInput,
   facts: SetupFacts,
   present: XmlElement | undefined,
@@ -238,8 +238,8 @@ export function planDevices(
 interface DeviceTemplate {
   readonly entry: FenceDeviceSettings;
   readonly index: 0 | 1;
-  readonly copies: SharedFiles;
-  readonly secretOptions: ValuesByNodeOrOption;
+  readonly copies: DistributedFiles;
+  readonly secretOptions: ConfigStringMap;
 }
 
 /** Returns the agent options for one target, which has the form ADDRESS[:PORT][/PLUG] or is empty. */
@@ -247,7 +247,7 @@ function buildOptions(
   { entry, index, copies, secretOptions }: DeviceTemplate,
   target: string,
   username: string | undefined,
-): ValuesByNodeOrOption {
+): ConfigStringMap {
   const agent = toFenceAgentName(entry);
   const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
 
@@ -360,7 +360,7 @@ function planHeadStart(
   facts: SetupFacts,
   name: string,
   present: XmlElement | undefined,
-): ValuesByNodeOrOption | undefined {
+): ConfigStringMap | undefined {
   const isDelayed = readManagedFenceDevices(present, 'first', true).some(
     ({ node, options }) =>
       'pcmk_delay_base' in options && facts.nodes.some((known) => isNameOfNode(node, known)),
@@ -441,7 +441,7 @@ export function listMissingFencingCliOptions(
   const [firstEntry, secondEntry] = applied;
   const first = readManagedFenceDevices(present);
   const second = readManagedFenceDevices(present, 'second');
-  const isIn = (pairs: ValuesByNodeOrOption | undefined): boolean =>
+  const isIn = (pairs: ConfigStringMap | undefined): boolean =>
     findMapKeyMatchingNodeName(pairs, node, [node]) !== undefined;
   const hasAddress = isIn(firstEntry?.nodes) || bmc?.isAccepted === true;
   const hasFirst = findOrDeriveNodeFenceDevice(first, node) !== undefined || (first.length > 0 && hasAddress);

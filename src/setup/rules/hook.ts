@@ -160,7 +160,7 @@ const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherw
  * @param seen The node's entry in Pacemaker, if any. After `gnt-node add --readd`, an old entry may exist
  *   although the node has not joined.
  */
-export function findAdviceAfterNodeChange(
+export function adviseOnPacemakerNodeMismatch(
   hook: string,
   node: string,
   seen: Pick<PacemakerNode, 'online'> | undefined,

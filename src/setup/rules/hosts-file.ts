@@ -96,7 +96,7 @@ function describeManualChanges(changes: readonly HostsChange[]): string {
 }
 
 /** Plans the step that removes setup's lines from /etc/hosts. */
-export function planHostsUndo({ nodes }: SetupFacts): readonly SetupStep[] {
+export function planManagedHostsLinesRemoval({ nodes }: SetupFacts): readonly SetupStep[] {
   const changed = nodes.filter((node) => listOwn(node).length > 0);
   return planCommandOnNodes(`remove the lines of setup from ${HOSTS_FILE}`, changed, toCommand([]));
 }

@@ -97,7 +97,7 @@ interface ModePlan {
  *
  * The tag is also added before setup copies any file, so that a read-only disk cannot block the switch.
  */
-export function planModeChange(
+export function planObserveOrArmedModeSwitch(
   facts: SetupFacts,
   entries: Pick<ConfigFileValues, 'mode'>,
   present?: XmlElement,

@@ -6,9 +6,9 @@ import { isSameNode } from '../../ganeti/names.ts';
 import { COROSYNC_CONF_FILE, isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import {
+  doCorosyncConfsDiffer,
   explainUnusableCorosyncConf,
   hasChangedLinkAddresses,
-  haveDifferentSettings,
   planCorosyncConf,
   readMembersIfWrittenBySetup,
 } from './corosync.ts';
@@ -23,7 +23,7 @@ import {
 } from './qdevice.ts';
 import {
   chooseRemoteNodes,
-  DEFAULT_MAX_MEMBERS,
+  DEFAULT_MAX_COROSYNC_MEMBERS,
   explainMemberMissingRemoteKey,
   findMasterHostReport,
   findRemoteNodeSetupObstacle,
@@ -87,7 +87,7 @@ function quoteWords(...words: readonly string[]): string {
  * is rejected unless the cluster is healthy and at most one member joins or leaves.
  */
 export function planMembershipChangeFromHook(facts: SetupFacts): MembershipPlan {
-  if (!isManagedClusterRunning(facts)) {
+  if (!isClusterCreatedBySetupRunning(facts)) {
     return { kind: 'refused', text: 'This node runs no Pacemaker cluster that setup has created' };
   }
 
@@ -96,7 +96,7 @@ export function planMembershipChangeFromHook(facts: SetupFacts): MembershipPlan 
 
   // If the cluster already has remote nodes and `corosync.members` is at its default, assume that the
   // administrator wants no further full members.
-  const isFull = masterReport?.connections.length !== 0 && facts.maxMembers === DEFAULT_MAX_MEMBERS;
+  const isFull = masterReport?.connections.length !== 0 && facts.maxMembers === DEFAULT_MAX_COROSYNC_MEMBERS;
   const maxMembers = isFull ? before.length : facts.maxMembers;
   const plan = planClusterMembership({ ...facts, maxMembers });
   if (plan.kind === 'refused') return plan;
@@ -131,7 +131,7 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
   );
   const isAsWritten =
     entry?.addresses.join() === addresses.join() &&
-    !haveDifferentSettings(report.corosyncConf, findMasterHostReport(facts)?.corosyncConf ?? '');
+    !doCorosyncConfsDiffer(report.corosyncConf, findMasterHostReport(facts)?.corosyncConf ?? '');
   return isOwnCluster(report) && !isAsWritten
     ? `Somebody has edited ${COROSYNC_CONF_FILE} on ${name}`
     : undefined;
@@ -192,7 +192,7 @@ function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFac
     [tokenMs, 'corosync.token'],
     [watchdog, 'fencing.watchdog'],
     [qdevice, 'corosync.qdevice'],
-    [maxMembers === DEFAULT_MAX_MEMBERS ? undefined : maxMembers, 'corosync.members'],
+    [maxMembers === DEFAULT_MAX_COROSYNC_MEMBERS ? undefined : maxMembers, 'corosync.members'],
   ] as const;
   const [, key] = options.find(([value]) => value !== undefined) ?? [];
 
@@ -330,7 +330,7 @@ function isReplaceable(report: HostReport): boolean {
 }
 
 /** Whether the master runs a Pacemaker cluster that setup has created. */
-export function isManagedClusterRunning(facts: SetupFacts): boolean {
+export function isClusterCreatedBySetupRunning(facts: SetupFacts): boolean {
   return isRunningMember({ report: findMasterHostReport(facts) });
 }
 

@@ -5,7 +5,7 @@ import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 
 /** The default limit on full members. Each additional member makes Corosync slower to detect a failure. */
-export const DEFAULT_MAX_MEMBERS = 16;
+export const DEFAULT_MAX_COROSYNC_MEMBERS = 16;
 
 /** The TCP port of Pacemaker Remote. */
 export const REMOTE_PORT = 3121;

@@ -6,7 +6,7 @@ import { formatTruncatedList } from '../../env/format.ts';
 import {
   BMC_PASSWORD_FILE,
   LAST_APPLIED_SETUP_FILE,
-  SETUP_FILE,
+  SETUP_YAML_FILE,
   WEBHOOK_FILE_PREFIX,
 } from '../../env/paths.ts';
 import { isSetupFileEdited, type SetupRecord } from '../../state/setup-record.ts';
@@ -14,7 +14,7 @@ import type { SetupFacts, SetupNode, SetupStep, SetupStepsWithSummary } from './
 import { findMasterHostReport, isConfiguredAsRemote, planCommandOnNodes, planCopyToNodes } from './remote.ts';
 
 /** The desired content of a file that setup keeps identical on all nodes. */
-export interface SharedFile {
+export interface DistributedFile {
   /**
    * The path from which the content was read: the file that the administrator has named, or else the
    * distributed file itself.
@@ -25,7 +25,7 @@ export interface SharedFile {
 }
 
 /** The files that setup distributes, by their path on the nodes. */
-export type SharedFiles = ReadonlyMap<string, SharedFile>;
+export type DistributedFiles = ReadonlyMap<string, DistributedFile>;
 
 /**
  * Chooses the node that has the newest configuration file and secrets.
@@ -40,7 +40,7 @@ export type SharedFiles = ReadonlyMap<string, SharedFile>;
 export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> {
   // If several nodes have the same setup time, prefer one that has the configuration file, then the master.
   const rank = ({ name, report }: SetupNode): number =>
-    (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
+    (report?.copies[SETUP_YAML_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
 
   const master = findMasterHostReport(facts);
   const cluster = master?.record?.cluster ?? facts.clusterName;
@@ -50,12 +50,12 @@ export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> 
     .toSorted((a, b) => timeOf(b) - timeOf(a) || rank(b) - rank(a));
   if (node === undefined || master === undefined) return failure(`${facts.self} did not answer`);
 
-  const hash = master.copies[SETUP_FILE];
+  const hash = master.copies[SETUP_YAML_FILE];
   const hasConflictingEdit =
-    isSetupFileEdited(hash, master.record) && hash !== node.report?.copies[SETUP_FILE];
+    isSetupFileEdited(hash, master.record) && hash !== node.report?.copies[SETUP_YAML_FILE];
   if (hasConflictingEdit) {
     return failure(
-      `${facts.self} has missed a setup, and its ${SETUP_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
+      `${facts.self} has missed a setup, and its ${SETUP_YAML_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
     );
   }
 
@@ -68,7 +68,7 @@ export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> 
  */
 export function buildSetupRunRecord(
   before: SetupRecord | undefined,
-  copies: Iterable<readonly [path: string, copy: Omit<SharedFile, 'content'>]>,
+  copies: Iterable<readonly [path: string, copy: Omit<DistributedFile, 'content'>]>,
   { optionNames, tags }: Pick<SetupRecord, 'optionNames' | 'tags'>,
   { nowMs, cluster }: { readonly nowMs: number; readonly cluster: string },
 ): SetupRecord {
@@ -96,14 +96,14 @@ export function buildSetupRunRecord(
  */
 export function planFileDistribution(
   facts: SetupFacts,
-  { copies, record }: { readonly copies: SharedFiles; readonly record: SetupRecord | undefined },
+  { copies, record }: { readonly copies: DistributedFiles; readonly record: SetupRecord | undefined },
   hasDevices: boolean,
   remote: readonly SetupNode[],
 ): SetupStepsWithSummary {
   // Remote nodes never fence, so they keep no secret of a fence device.
   const isWithheld = (node: SetupNode, path: string): boolean =>
     (remote.includes(node) || isConfiguredAsRemote(facts, node)) &&
-    path !== SETUP_FILE &&
+    path !== SETUP_YAML_FILE &&
     !path.startsWith(WEBHOOK_FILE_PREFIX);
 
   const steps = [...copies].flatMap(([path, { content, hash }]) =>
@@ -145,15 +145,15 @@ function shareFile(
   if (!isMasterStale) return planCopyToNodes(others, file);
 
   const write = { text: `write ${file}`, file, content };
-  return [file === SETUP_FILE ? write : { ...write, isSecret: true }, ...planCopyToNodes(others, file)];
+  return [file === SETUP_YAML_FILE ? write : { ...write, isSecret: true }, ...planCopyToNodes(others, file)];
 }
 
-function outlineCopies(facts: SetupFacts, copies: SharedFiles): readonly string[] {
+function outlineCopies(facts: SetupFacts, copies: DistributedFiles): readonly string[] {
   const edited = facts.nodes.filter(
     ({ name, report }) =>
       name !== facts.self &&
-      isSetupFileEdited(report?.copies[SETUP_FILE], report?.record) &&
-      report?.copies[SETUP_FILE] !== copies.get(SETUP_FILE)?.hash,
+      isSetupFileEdited(report?.copies[SETUP_YAML_FILE], report?.record) &&
+      report?.copies[SETUP_YAML_FILE] !== copies.get(SETUP_YAML_FILE)?.hash,
   );
   const source = chooseNodeWithNewestFiles(facts).value;
   const ignored = facts.nodes.filter((node) => !node.isCandidate && source && timeOf(node) > timeOf(source));
@@ -164,7 +164,7 @@ function outlineCopies(facts: SetupFacts, copies: SharedFiles): readonly string[
   if (source !== undefined && source.name !== facts.self) {
     outline.push(`take the settings of ${source.name}, because this node has missed them`);
   }
-  outline.push(`save ${SETUP_FILE} on all nodes, with its secrets in files that only root can read`);
+  outline.push(`save ${SETUP_YAML_FILE} on all nodes, with its secrets in files that only root can read`);
   if (edited.length > 0) outline.push(`replace local edits of that file on ${listNames(edited)}`);
   if (ignored.length > 0) {
     outline.push(`replace newer settings that no master candidate has, on ${listNames(ignored)}`);
@@ -178,7 +178,7 @@ function timeOf({ report }: SetupNode): number {
 }
 
 /** Lists the files that setup has created on a node and that are no longer needed. */
-function listUnused({ report }: SetupNode, copies: SharedFiles, hasDevices: boolean): readonly string[] {
+function listUnused({ report }: SetupNode, copies: DistributedFiles, hasDevices: boolean): readonly string[] {
   const unused = Object.entries(report?.record?.copies ?? {}).filter(([path, { source }]) => {
     const isCreatedBySetup = source !== path || path.includes('/webhook-');
     // A device that the configuration file no longer describes may still need its password.

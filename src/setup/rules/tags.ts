@@ -11,7 +11,7 @@ import type { ConfigFileEdits, ConfigFileValues } from './config-values.ts';
 import type { SetupStep } from './facts.ts';
 
 /**
- * The keys of all settings that are stored as cluster tags, except `mode`. `planModeChange` handles the tag
+ * The keys of all settings that are stored as cluster tags, except `mode`. `planObserveOrArmedModeSwitch` handles the tag
  * for `mode`, because that tag must change together with `stonith-enabled`.
  */
 const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
@@ -21,7 +21,10 @@ const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
  *
  * @param present The current cluster tags. They supply the setting `mode` if the file omits it.
  */
-export function listWantedTags(entries: ConfigFileValues, present: readonly string[]): readonly string[] {
+export function listClusterTagsForConfigFile(
+  entries: ConfigFileValues,
+  present: readonly string[],
+): readonly string[] {
   const values = { mode: readSetting(present, 'mode'), ...entries };
   const nonDefaultKeys = SETTING_KEYS.filter((key) => {
     const rule: Setting = SETTINGS[key];

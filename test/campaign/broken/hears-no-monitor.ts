@@ -3,4 +3,4 @@
 import type * as real from '../../../src/health/rules/published-problems.ts';
 import type { Broken } from './replace.ts';
 
-export const listPublishedProblems: Broken<typeof real.listPublishedProblems> = () => () => [];
+export const listProblemsReportedByAgents: Broken<typeof real.listProblemsReportedByAgents> = () => () => [];

@@ -3,5 +3,6 @@
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from './replace.ts';
 
-export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
-  decideOffline({ ...input, states: input.states.filter((_, index) => index % 2 === 0) });
+export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkOffline> =
+  (decideWhetherToMarkOffline) => (input) =>
+    decideWhetherToMarkOffline({ ...input, states: input.states.filter((_, index) => index % 2 === 0) });

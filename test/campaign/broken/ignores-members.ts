@@ -3,10 +3,11 @@
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from './replace.ts';
 
-export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
-  decideOffline({
-    ...input,
-    states: input.states.map((observed) =>
-      observed.state === 'member' ? { ...observed, state: 'fenced' } : observed,
-    ),
-  });
+export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkOffline> =
+  (decideWhetherToMarkOffline) => (input) =>
+    decideWhetherToMarkOffline({
+      ...input,
+      states: input.states.map((observed) =>
+        observed.state === 'member' ? { ...observed, state: 'fenced' } : observed,
+      ),
+    });

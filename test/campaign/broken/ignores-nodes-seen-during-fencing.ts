@@ -5,13 +5,14 @@ import type { Broken } from './replace.ts';
 
 const seen = new Set<string>();
 
-export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) => {
-  const decisions = decideOffline({
-    ...input,
-    states: input.states.filter(({ node }) => !seen.has(node)),
-  });
-  for (const decision of decisions) {
-    if (decision.kind === 'blocked' && decision.rule === 'fencing') seen.add(decision.node);
-  }
-  return decisions;
-};
+export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkOffline> =
+  (decideWhetherToMarkOffline) => (input) => {
+    const decisions = decideWhetherToMarkOffline({
+      ...input,
+      states: input.states.filter(({ node }) => !seen.has(node)),
+    });
+    for (const decision of decisions) {
+      if (decision.kind === 'blocked' && decision.rule === 'fencing') seen.add(decision.node);
+    }
+    return decisions;
+  };

@@ -3,5 +3,10 @@
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from './replace.ts';
 
-export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
-  decideOffline({ ...input, limit: { kind: 'count', count: 99 }, massFailure: { kind: 'none' } });
+export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkOffline> =
+  (decideWhetherToMarkOffline) => (input) =>
+    decideWhetherToMarkOffline({
+      ...input,
+      limit: { kind: 'count', count: 99 },
+      massFailure: { kind: 'none' },
+    });

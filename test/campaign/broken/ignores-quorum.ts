@@ -4,15 +4,16 @@ import type * as real from '../../../src/nodes/rules/offline.ts';
 import type * as realSituation from '../../../src/permissions/rules/context.ts';
 import type { Broken } from './replace.ts';
 
-export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
-  decideOffline({
-    ...input,
-    states: input.states.map((observed) =>
-      observed.reasons.some(({ rule }) => rule === 'gone-without-quorum')
-        ? { ...observed, state: 'fenced' }
-        : observed,
-    ),
-  });
+export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkOffline> =
+  (decideWhetherToMarkOffline) => (input) =>
+    decideWhetherToMarkOffline({
+      ...input,
+      states: input.states.map((observed) =>
+        observed.reasons.some(({ rule }) => rule === 'gone-without-quorum')
+          ? { ...observed, state: 'fenced' }
+          : observed,
+      ),
+    });
 
 export const buildPermissionContext: Broken<typeof realSituation.buildPermissionContext> =
   (buildPermissionContext) =>

@@ -3,4 +3,4 @@
 import type * as real from '../../../src/repair/rules/decide.ts';
 import type { Broken } from './replace.ts';
 
-export const findUnfinishedJobWait: Broken<typeof real.findUnfinishedJobWait> = () => () => undefined;
+export const findReasonToWaitForJob: Broken<typeof real.findReasonToWaitForJob> = () => () => undefined;

@@ -3,4 +3,4 @@
 import type * as real from '../../../src/drbd/rules/node.ts';
 import type { Broken } from './replace.ts';
 
-export const listObsoleteAheadRecords: Broken<typeof real.listObsoleteAheadRecords> = () => () => [];
+export const listObsoleteNewerDataRecords: Broken<typeof real.listObsoleteNewerDataRecords> = () => () => [];

@@ -4,14 +4,15 @@ import type * as real from '../../../src/nodes/rules/offline.ts';
 import type * as realPlan from '../../../src/nodes/rules/plan.ts';
 import type { Broken } from './replace.ts';
 
-export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
-  decideOffline({
-    ...input,
-    master: 'somebody',
-    states: input.states.map((observed) =>
-      observed.node === input.master ? { ...observed, state: 'fenced' } : observed,
-    ),
-  });
+export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkOffline> =
+  (decideWhetherToMarkOffline) => (input) =>
+    decideWhetherToMarkOffline({
+      ...input,
+      master: 'somebody',
+      states: input.states.map((observed) =>
+        observed.node === input.master ? { ...observed, state: 'fenced' } : observed,
+      ),
+    });
 
 export const planNodePass: Broken<typeof realPlan.planNodePass> = (planNodePass) => (snapshot) => {
   const { ganeti } = snapshot;

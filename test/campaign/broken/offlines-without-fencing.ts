@@ -3,5 +3,6 @@
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from './replace.ts';
 
-export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
-  decideOffline({ ...input, evidenceWanted: 'lost' });
+export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkOffline> =
+  (decideWhetherToMarkOffline) => (input) =>
+    decideWhetherToMarkOffline({ ...input, evidenceWanted: 'lost' });

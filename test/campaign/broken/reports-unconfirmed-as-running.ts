@@ -3,8 +3,8 @@
 import type * as real from '../../../src/ocf-actions/master.ts';
 import type { Broken } from './replace.ts';
 
-export const examineMasterRole: Broken<typeof real.examineMasterRole> =
-  (examineMasterRole) => async (context, state) => {
-    const found = await examineMasterRole(context, state);
+export const confirmMasterRoleWithPeers: Broken<typeof real.confirmMasterRoleWithPeers> =
+  (confirmMasterRoleWithPeers) => async (context, state) => {
+    const found = await confirmMasterRoleWithPeers(context, state);
     return found !== 'confirmed' && found.reason !== undefined ? 'confirmed' : found;
   };

@@ -3,6 +3,6 @@
 import type * as real from '../../../src/repair/rules/restart.ts';
 import type { Broken } from './replace.ts';
 
-export const decideRestart: Broken<typeof real.decideRestart> =
-  (decideRestart) => (failures, type, diagnosis, facts) =>
-    decideRestart(failures, type, diagnosis, { ...facts, noMove: 'it stays' });
+export const decideNextStartAttempt: Broken<typeof real.decideNextStartAttempt> =
+  (decideNextStartAttempt) => (failures, type, diagnosis, facts) =>
+    decideNextStartAttempt(failures, type, diagnosis, { ...facts, noMove: 'it stays' });

@@ -4,7 +4,7 @@ import type * as real from '../../../src/master/failover.ts';
 import { actionFailure } from '../../../src/ocf/result.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 
-export const makeOutdatedNodesVoteForSelf: Broken<typeof real.makeOutdatedNodesVoteForSelf> =
+export const makeOutdatedNodesVoteForThisNode: Broken<typeof real.makeOutdatedNodesVoteForThisNode> =
   (claim) => async (env, request) =>
     request.nodes.length === 0
       ? await claim(env, request)

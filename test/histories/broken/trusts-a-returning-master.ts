@@ -10,7 +10,7 @@ export const mustFollowPacemakersMaster: Broken<typeof follow.mustFollowPacemake
 
 export const mayRunGuestsOfOtherMaster: Broken<typeof forks.mayRunGuestsOfOtherMaster> = () => () => false;
 
-export const needsStartAfterBoot: Broken<typeof status.needsStartAfterBoot> = () => () => false;
+export const needsMasterStartAfterBoot: Broken<typeof status.needsMasterStartAfterBoot> = () => () => false;
 
 export const finalizeNoVotingDecision: Broken<typeof noVoting.finalizeNoVotingDecision> =
   (check) => (proposal, poll, self) => {

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf } from '../../../src/env/format.ts';
 import { SHUN_PROGRAM_PATH, SHUNNED_NODES_FILE } from '../../../src/env/paths.ts';
-import { isObservedHealthy } from '../../../src/instances/rules/health.ts';
+import { isInstanceObservedHealthy } from '../../../src/instances/rules/health.ts';
 import { MAINTENANCE_TAG } from '../../../src/state/maintenance-tags.ts';
 import { cleanUpFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
 import {
@@ -345,7 +345,7 @@ async function allowNewRepairs({ lab, report }: Chaos): Promise<true | NotYet> {
   const { repairPlan } = await readStatus(lab, master, '--all');
   const isWell = repairPlan?.instances.every(
     ({ state, observed, mirror }) =>
-      !['failed', 'unclear', 'not-healthy'].includes(state) && isObservedHealthy(observed, mirror),
+      !['failed', 'unclear', 'not-healthy'].includes(state) && isInstanceObservedHealthy(observed, mirror),
   );
   return isWell === true || new NotYet(JSON.stringify({ repairPlan }));
 }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { before } from 'node:test';
-import { SETUP_FILE } from '../../../src/env/paths.ts';
+import { SETUP_YAML_FILE } from '../../../src/env/paths.ts';
 import { setupCommand } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
@@ -103,7 +103,11 @@ step(
     await changeNodes(lab, 'h3', 'gnt-node remove h1');
     await runScript(lab, 'h1', '! pidof corosync pacemakerd');
     await runScript(lab, 'h1', '! ls /etc/ganeti-ha | grep -e password -e setup.yaml');
-    await runScript(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
+    await runScript(
+      lab,
+      'h2',
+      `! cibadmin --query --scope configuration | cat - ${SETUP_YAML_FILE} | grep -w h1`,
+    );
     assert.match(await runScript(lab, 'h3', 'gnt-ha setup --dry-run'), ALREADY_SET_UP_PATTERN);
     await waitForHealth(lab, ['h2', 'h3', 'h4']);
   },

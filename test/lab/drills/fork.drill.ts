@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { MASTER_STARTED_FILE } from '../../../src/env/paths.ts';
+import { MASTER_STARTED_MARKER_FILE } from '../../../src/env/paths.ts';
 import { configureBySetup } from '../configure.ts';
 import {
   addGuests,
@@ -63,7 +63,7 @@ async function makeFork(tag: string): Promise<void> {
   await waitUntilSucceeds(
     lab,
     'h1',
-    `grep h2 /var/lib/ganeti/ssconf_offline_nodes && test -e ${MASTER_STARTED_FILE}`,
+    `grep h2 /var/lib/ganeti/ssconf_offline_nodes && test -e ${MASTER_STARTED_MARKER_FILE}`,
   );
   assert.deepEqual(await qemuStates(lab, 'db'), {}, 'db does not start on the old copy');
 }
@@ -83,7 +83,7 @@ async function endFork(master: string, returned: string): Promise<void> {
 
 step('the working master keeps its role when the other side of a fork returns', async () => {
   await makeFork('only-on-h2');
-  const startedAt = await runStep(lab, 'h1', `cat ${MASTER_STARTED_FILE}`);
+  const startedAt = await runStep(lab, 'h1', `cat ${MASTER_STARTED_MARKER_FILE}`);
 
   await bootAndWait(lab, 'h2');
   await runWatcher(lab, 'h2');
@@ -91,7 +91,7 @@ step('the working master keeps its role when the other side of a fork returns', 
 
   assert.deepEqual(await answeringMasters(lab), ['h1']);
   assert.equal(
-    await runStep(lab, 'h1', `cat ${MASTER_STARTED_FILE}`),
+    await runStep(lab, 'h1', `cat ${MASTER_STARTED_MARKER_FILE}`),
     startedAt,
     'the role was not restarted',
   );

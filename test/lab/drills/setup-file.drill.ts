@@ -1,7 +1,7 @@
 // The examples about the configuration file, as the pages have them: the firewall, Ansible, passwords and Redfish.
 
 import assert from 'node:assert/strict';
-import { LAST_APPLIED_SETUP_FILE, SETUP_FILE } from '../../../src/env/paths.ts';
+import { LAST_APPLIED_SETUP_FILE, SETUP_YAML_FILE } from '../../../src/env/paths.ts';
 import { readText } from '../../docs/project.ts';
 import { filesOf } from '../../runner/files.ts';
 import { listNodesRunning, removePacemakerCluster } from '../configure.ts';
@@ -66,11 +66,11 @@ async function makeMistakes(lab: Lab): Promise<void> {
     ['user:', 'usr:', /setup.yaml, line 5: .*usr: unknown key \(did you mean .*user/],
     [ipmiAddress('h3'), ipmiAddress('h2'), /setup.yaml, line 10: .* h2 and h3 have the same fence device/],
   ] as const) {
-    await write(lab, SETUP_FILE, example('setup-file').replace(right, wrong));
+    await write(lab, SETUP_YAML_FILE, example('setup-file').replace(right, wrong));
     assert.match(await run(lab, 'gnt-ha setup --yes', 1), message);
-    await run(lab, `cmp ${SETUP_FILE} -  <<END\n${example('setup-file')}\nEND`, 0, 'h2');
+    await run(lab, `cmp ${SETUP_YAML_FILE} -  <<END\n${example('setup-file')}\nEND`, 0, 'h2');
   }
-  await write(lab, SETUP_FILE, example('setup-file'));
+  await write(lab, SETUP_YAML_FILE, example('setup-file'));
   assert.equal(await run(lab, CONFIGURATION), before);
 }
 
@@ -94,7 +94,7 @@ async function changePassword(lab: Lab): Promise<void> {
   for (const host of lab.hosts) {
     assert.equal(listNodesRunning(await lab.crmMon(), `fence-${host}`).length, 1, host);
   }
-  await run(lab, `${CONFIGURATION} | cat - ${SETUP_FILE} | grep new-secret`, 1);
+  await run(lab, `${CONFIGURATION} | cat - ${SETUP_YAML_FILE} | grep new-secret`, 1);
 }
 
 async function giveOwnLogin(lab: Lab): Promise<void> {
@@ -115,10 +115,10 @@ async function addAndEnd(lab: Lab): Promise<void> {
 
 async function loseFile(lab: Lab): Promise<void> {
   const before = await run(lab, CONFIGURATION);
-  const file = await run(lab, `cat ${SETUP_FILE}; rm ${SETUP_FILE} ${LAST_APPLIED_SETUP_FILE}`);
+  const file = await run(lab, `cat ${SETUP_YAML_FILE}; rm ${SETUP_YAML_FILE} ${LAST_APPLIED_SETUP_FILE}`);
   assert.match(await run(lab, 'gnt-ha setup --yes'), /take the settings of h2/);
   assert.equal(await run(lab, CONFIGURATION), before);
-  assert.equal(await run(lab, `cat ${SETUP_FILE}`), file);
+  assert.equal(await run(lab, `cat ${SETUP_YAML_FILE}`), file);
   assert.match(await run(lab, 'gnt-ha setup --dry-run'), ALREADY_SET_UP_PATTERN);
 }
 
@@ -141,7 +141,7 @@ async function missSetup(lab: Lab): Promise<void> {
   await run(lab, 'echo u:last-secret | tee /root/redfish-h1 >/root/redfish-h2; echo last-secret >/root/bmc');
   // With a member offline the check at the end is CRITICAL.
   assert.match(await run(lab, 'gnt-ha setup --yes --notify=', 1), /Offline nodes were not updated: h3/);
-  const file = await run(lab, `cat ${SETUP_FILE}`);
+  const file = await run(lab, `cat ${SETUP_YAML_FILE}`);
   await bootAndReadmit(lab, 'h3');
   await run(lab, 'gnt-cluster master-failover || true', 0, 'h3');
   const isMoved = async () => listNodesRunning(await lab.crmMon(), 'ganeti-master').join() === 'h3';
@@ -150,7 +150,7 @@ async function missSetup(lab: Lab): Promise<void> {
   assert.match(await run(lab, 'gnt-ha setup --yes', 1, 'h3'), /\/root\/bmc differs from the secret in use/);
   assert.match(await run(lab, 'rm /root/bmc; gnt-ha setup --yes', 0, 'h3'), /take the settings of h1/);
   assert.equal(
-    await run(lab, `cat ${SETUP_FILE} /etc/ganeti-ha/bmc-password`, 0, 'h3'),
+    await run(lab, `cat ${SETUP_YAML_FILE} /etc/ganeti-ha/bmc-password`, 0, 'h3'),
     `${file}last-secret\n`,
   );
 }
@@ -188,7 +188,7 @@ async function observeAndAdopt(lab: Lab): Promise<void> {
   await run(lab, 'gnt-node remove h3 && gnt-cluster add-tags ocf:node-offline:cooldown:900');
   const output = await run(lab, 'gnt-ha setup --mode observe --set agents.non-candidate=stopped --yes');
   assert.match(output, /adopted from the cluster's tags: nodes.cooldown$/m);
-  assert.match(await run(lab, `cat ${SETUP_FILE}`, 0, 'h2'), /^nodes:\n {2}cooldown: 900$/m);
+  assert.match(await run(lab, `cat ${SETUP_YAML_FILE}`, 0, 'h2'), /^nodes:\n {2}cooldown: 900$/m);
   assert.equal(await run(lab, 'crm_resource -r ganeti-master -g non_candidate'), 'stopped\n');
 }
 
@@ -262,7 +262,7 @@ testInLab(
   async (lab) => {
     await removePacemakerCluster(lab);
     await write(lab, '/root/bmc', bmcLogin.password);
-    await write(lab, SETUP_FILE, example('setup-file'));
+    await write(lab, SETUP_YAML_FILE, example('setup-file'));
     await run(lab, 'gnt-ha setup --yes --notify= --set repairs.policy=');
     await run(lab, 'gnt-cluster modify --node-parameters oob_program=/usr/lib/ganeti-ha/ganeti-shun');
     for (const line of listSettingExamples()) await run(lab, `${line} --yes`);

@@ -1,6 +1,6 @@
 // What the cluster has recorded about DRBD, as a drill sees it in Pacemaker's CIB.
 
-import { type DrbdCibState, parseDrbdCibState } from '../../../src/drbd/rules/ahead-records.ts';
+import { type DrbdCibState, parseDrbdCibState } from '../../../src/drbd/rules/newer-data-records.ts';
 import type { Lab } from '../cluster.ts';
 import { shortName } from '../network.ts';
 import { NotYet } from '../wait.ts';

@@ -1,6 +1,6 @@
 // How Ganeti's daemons start and stop, and the vote on who is master.
 
-import { DAEMON_UTIL_HOOK_PATH, NO_VOTING_FILE } from '../../../src/env/paths.ts';
+import { DAEMON_UTIL_HOOK_PATH, NO_VOTING_SHELL_FRAGMENT_FILE } from '../../../src/env/paths.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { readPermissionContextFromTags } from '../../../src/permissions/guard.ts';
 import { killJobsOfStoppedMaster } from '../../../src/permissions/master-daemons.ts';
@@ -252,7 +252,12 @@ function isNoVotingConfigured({ host: { disk } }: GanetiHost): boolean {
   const defaults = disk.read('/etc/default/ganeti');
   if (defaults.kind !== 'ok') return false;
 
-  if (defaults.value.includes(NO_VOTING_FILE) && disk.stat(NO_VOTING_FILE).kind === 'file') return true;
+  if (
+    defaults.value.includes(NO_VOTING_SHELL_FRAGMENT_FILE) &&
+    disk.stat(NO_VOTING_SHELL_FRAGMENT_FILE).kind === 'file'
+  ) {
+    return true;
+  }
   return /^(LUXID|WCONFD)_ARGS=.*--no-voting/m.test(defaults.value);
 }
 

@@ -1,6 +1,6 @@
 // What agents/drbd/drbd-handler does when DRBD calls it. The program that answers is the real one.
 
-import { FENCE_PEER_RETRY_MS, runDrbdTask } from '../../../src/drbd/program.ts';
+import { FENCE_PEER_RETRY_MS, runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { DRBD_FENCE_PEER_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
@@ -23,7 +23,7 @@ function hasHandler({ drbdHelper, host }: GanetiHost): boolean {
 
 async function runRound(env: Env): Promise<void> {
   await env.clock.sleep(START_MS);
-  await runDrbdTask(env, 'answer');
+  await runGanetiDrbdSubcommand(env, 'answer');
   await env.sendLog();
 }
 

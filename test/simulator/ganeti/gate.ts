@@ -4,7 +4,7 @@ import { LAST_MIGRATION_TIMES_DIR } from '../../../src/env/paths.ts';
 import { type OpcodeGateVerdict, runOpcodeSafetyGate } from '../../../src/instances/gate.ts';
 import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
 import {
-  decideIfOpcodeNeedsCheck,
+  decideIfOpcodeNeedsSafetyCheck,
   type InstanceHookFacts,
 } from '../../../src/instances/rules/instance-hook.ts';
 import type { SimHost } from '../world/world.ts';
@@ -42,7 +42,7 @@ export async function passGate(operation: Operation, entry: InstanceEntry, targe
 
 /** Runs the hook on one host. Only the gate takes simulated time. */
 async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCall): Promise<void> {
-  const decision = decideIfOpcodeNeedsCheck(readFacts(host, call));
+  const decision = decideIfOpcodeNeedsSafetyCheck(readFacts(host, call));
   if (decision === 'pass') return;
 
   let answer: OpcodeGateVerdict | undefined;

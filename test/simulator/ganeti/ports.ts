@@ -1,6 +1,6 @@
 // What Ganeti's daemons answer over the network.
 
-import { answerCheckRequest } from '../../../src/check/node-hook.ts';
+import { reportFailoverReadiness } from '../../../src/check/node-hook.ts';
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
 import { readUptimeMs } from '../../../src/env/process.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
@@ -8,11 +8,11 @@ import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { GUESTS_HOOK_NAME } from '../../../src/ganeti/guests-hook.ts';
 import { NODE_CHECK_HOOK_NAME } from '../../../src/ganeti/node-requirements.ts';
 import { NODE_PROBLEMS_HOOK_NAME } from '../../../src/health/ask-nodes.ts';
-import { answerFaultReportExchange, FAULT_REPORTS_HOOK_NAME } from '../../../src/incidents/report-store.ts';
-import { answerGuestsRequest } from '../../../src/instances/node-hook.ts';
+import { FAULT_REPORTS_HOOK_NAME, storeAndReturnFaultReports } from '../../../src/incidents/report-store.ts';
+import { handleGuestsHookRequest } from '../../../src/instances/node-hook.ts';
 import { FENCING_REASON_HOOK } from '../../../src/report/fencing-reason.ts';
 import { handleLogbookSyncRequest, LOGBOOK_SYNC_HOOK } from '../../../src/report/logbook.ts';
-import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { HttpAnswer, SimHost, TcpAnswer, World } from '../world/world.ts';
@@ -138,7 +138,7 @@ function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<un
       timeoutMs: 60_000,
       pid: 1_000_000 + Math.floor(world.clock.now()),
       run: async (env) => {
-        if (!isSurvey) return resolve(await answerCheckRequest(env, 'simulated'));
+        if (!isSurvey) return resolve(await reportFailoverReadiness(env, 'simulated'));
         await env.clock.sleep(surveyMs ?? 0);
         resolve(answerEquipment(ganeti, to, request.paths));
       },
@@ -152,7 +152,7 @@ function runRealGuestsHook({ world }: Ganeti, { host }: GanetiHost, vars: unknow
     world.start(host, {
       vars: Object(vars),
       timeoutMs: 60_000,
-      run: async (env) => resolve(await answerGuestsRequest(env)),
+      run: async (env) => resolve(await handleGuestsHookRequest(env)),
     }),
   );
 }
@@ -214,10 +214,12 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
   if (name === 'maintd-diagnose') return runDiagnoseHook(host);
   if (name === LOGBOOK_SYNC_HOOK) return handleLogbookSyncRequest({ files: disk, vars: Object(vars) });
   if (name === NODE_PROBLEMS_HOOK_NAME) {
-    const own = readPublishedProblems({ files: disk }).filter(({ source }) => source.startsWith('own-'));
+    const own = readUnexpiredProblemFiles({ files: disk }).filter(({ source }) => source.startsWith('own-'));
     return [(readUptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
   }
-  if (name === FAULT_REPORTS_HOOK_NAME) return answerFaultReportExchange({ files: disk, vars: Object(vars) });
+  if (name === FAULT_REPORTS_HOOK_NAME) {
+    return storeAndReturnFaultReports({ files: disk, vars: Object(vars) });
+  }
   return runRepairHook(world, host, vars);
 }
 

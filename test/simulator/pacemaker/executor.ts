@@ -1,7 +1,11 @@
 // Calls the agents on a member: actions, notifications and recurring monitors.
 
 import { runAgent } from '../../../src/ocf/run-agent.ts';
-import { masterActions, nodeActions, promotableActions } from '../../../src/ocf-actions/actions.ts';
+import {
+  masterAgentActions,
+  nodeAgentActions,
+  promotableAgentActions,
+} from '../../../src/ocf-actions/actions.ts';
 import { type SimProcess, update } from '../world/world.ts';
 import {
   type AgentInvocation,
@@ -24,8 +28,8 @@ import { isAsExpected, recordResult } from './results.ts';
 /** Returns the actions of ganeti-ha's real agents, by resource. */
 export function getRealAgents(masterForm: Cluster['configuration']['masterForm']): Cluster['agents'] {
   return {
-    'ganeti-node': nodeActions,
-    'ganeti-master': masterForm === 'promotable' ? promotableActions : masterActions,
+    'ganeti-node': nodeAgentActions,
+    'ganeti-master': masterForm === 'promotable' ? promotableAgentActions : masterAgentActions,
   };
 }
 

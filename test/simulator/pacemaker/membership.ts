@@ -1,6 +1,6 @@
 // How hosts join and leave Pacemaker's partitions, and which of them is the DC.
 
-import { runDrbdTask } from '../../../src/drbd/program.ts';
+import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
 import { DRBD_HELPER_PATH, PACEMAKER_STOPPING_FILE } from '../../../src/env/paths.ts';
 import { update } from '../world/world.ts';
 import { shareProperties, writeCib } from './cib.ts';
@@ -449,7 +449,7 @@ export class Daemons {
     const { ended } = this.#cluster.world.start(host, {
       vars: {},
       timeoutMs: EXEC_STOP_MS,
-      run: async (env) => void (await runDrbdTask(env, 'pacemaker-stops')),
+      run: async (env) => void (await runGanetiDrbdSubcommand(env, 'pacemaker-stops')),
     });
     void ended.then(() => {
       if (host.on && host.boot === boot) this.#shutDown(member, onStopped);

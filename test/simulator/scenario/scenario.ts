@@ -1,7 +1,7 @@
 // Runs a scenario, and formats its log.
 
 import { runCommandLine } from '../../../src/cli/main.ts';
-import { FENCE_PEER_HANDLER_PROPERTY } from '../../../src/drbd/rules/ahead-records.ts';
+import { FENCE_PEER_HANDLER_PROPERTY } from '../../../src/drbd/rules/newer-data-records.ts';
 import { NO_OP_HELPER_PATH } from '../../../src/drbd/usermode-helper.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';

@@ -1,7 +1,7 @@
 // The commands of a scenario. Those for faults and for instances are in faults.ts and instance-verbs.ts.
 
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
-import { prepareShutdown } from '../../../src/maintenance/shutdown.ts';
+import { prepareHostForShutdown } from '../../../src/maintenance/shutdown.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { RAPI_BOUND_FILE } from '../ganeti/daemons.ts';
 import { BROKEN_MAINTD_FILE } from '../ganeti/ganeti.ts';
@@ -118,7 +118,10 @@ const pacemakerVerbs: Verbs = {
         vars: {},
         timeoutMs: 27 * 60_000,
         run: async (env) => {
-          await prepareShutdown({ ...env, log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`) });
+          await prepareHostForShutdown({
+            ...env,
+            log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`),
+          });
           for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const) {
             ganeti.stopDaemon(host.name, daemon);
           }

@@ -6,10 +6,14 @@ import type { Env } from '../../../src/env/env.ts';
 import {
   deleteAttributeOnNode,
   setAttributeOnNode,
-  setNodeAttribute,
+  setLocalNodeAttribute,
 } from '../../../src/pacemaker/changes/attributes.ts';
 import { deleteProperty, setProperty } from '../../../src/pacemaker/changes/properties.ts';
-import { findPacemakerMasters, queryResourcePlacement, readProperties } from '../../../src/pacemaker/cib.ts';
+import {
+  findPacemakerMasters,
+  queryGanetiHaProperties,
+  queryResourcePlacement,
+} from '../../../src/pacemaker/cib.ts';
 import { parseClusterState, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
 import { queryCorosyncMembers, queryQuorum, readCibFingerprint } from '../../../src/pacemaker/membership.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
@@ -62,7 +66,7 @@ describe('the simulated Pacemaker', () => {
       (await queryClusterState(env, 5_000)).kind,
       (await queryCorosyncMembers(env, 5_000)).kind,
       (await queryQuorum(env, 5_000)).kind,
-      (await setNodeAttribute(env, 'ganeti-x', '1')).kind,
+      (await setLocalNodeAttribute(env, 'ganeti-x', '1')).kind,
     ]);
     assert.deepEqual(asked, ['unavailable', 'failed', 'unavailable', 'failed']);
     assert.deepEqual(await cluster.on('h1', (env) => queryQuorum(env, 5_000)), {
@@ -73,7 +77,7 @@ describe('the simulated Pacemaker', () => {
 
   it('keeps transient attributes until their node fails', async () => {
     const cluster = await scriptedCluster(3);
-    await cluster.on('h2', (env) => setNodeAttribute(env, 'ganeti-own', 'a<b'));
+    await cluster.on('h2', (env) => setLocalNodeAttribute(env, 'ganeti-own', 'a<b'));
     await cluster.on('h2', (env) => setAttributeOnNode(env, 'h3', 'ganeti-other', 'x'));
     const attributes = async (name: string): Promise<unknown> => {
       const parsed = await parseClusterState(cluster.pacemaker.crmMon('h1') ?? '');
@@ -97,7 +101,7 @@ describe('the simulated CIB', () => {
   it('differs on both sides of a partition, and the newer version wins when they merge', async () => {
     const cluster = await scriptedCluster(3);
     const read = async (name: string): Promise<unknown> => {
-      const answer = await cluster.on(name, (env) => readProperties(env, 5_000));
+      const answer = await cluster.on(name, (env) => queryGanetiHaProperties(env, 5_000));
       return answer.kind === 'ok' ? answer.value : answer;
     };
     assert.deepEqual(await cluster.on('h2', (env) => setProperty(env, NAME, 'a "quoted" word', 5_000)), {

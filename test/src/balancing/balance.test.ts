@@ -21,7 +21,7 @@ import type { Env } from '../../../src/env/env.ts';
 import { LUXI_SOCKET_PATH } from '../../../src/env/paths.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
 import { GANETI_CONFIG_FILE } from '../../../src/ganeti/ssconf.ts';
-import { formatRollingDoneTag } from '../../../src/maintenance/rules/rolling.ts';
+import { formatRollingMaintenanceDoneTag } from '../../../src/maintenance/rules/rolling.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { describeLogEntry } from '../../../src/state/event-texts.ts';
 import { formatConfigData } from '../../luxi-cluster/config-data.ts';
@@ -270,7 +270,7 @@ describe('hbal', () => {
       withNodeTag(
         clusterOf([web]),
         'h4.lab.test',
-        formatRollingDoneTag('run', clusterOf([web]).nowMs - 60_000),
+        formatRollingMaintenanceDoneTag('run', clusterOf([web]).nowMs - 60_000),
       ),
     ],
     ['no instance may move', nothing, clusterOf([web]), { pinned: new Set(['web']) }],
@@ -288,7 +288,9 @@ describe('hbal', () => {
   it('runs although a rolling maintenance was given up an hour ago', () => {
     const facts = clusterOf([web]);
     assert.equal(
-      decide(withNodeTag(facts, 'h4.lab.test', formatRollingDoneTag('run', facts.nowMs - 3_600_000))).kind,
+      decide(
+        withNodeTag(facts, 'h4.lab.test', formatRollingMaintenanceDoneTag('run', facts.nowMs - 3_600_000)),
+      ).kind,
       'run',
     );
   });

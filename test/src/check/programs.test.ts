@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { chmodSync, rmSync } from 'node:fs';
 import { describe, it } from 'node:test';
-import { checkMasterProgramsStart } from '../../../src/check/programs.ts';
+import { checkMasterProgramsCanStart } from '../../../src/check/programs.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
@@ -32,7 +32,7 @@ async function makeCandidate() {
     return { kind: 'exited', code: Number(fails), stdout: '', stderr, durationMs: 1 };
   };
   const check = async (mayRemember = true): Promise<string> =>
-    (await checkMasterProgramsStart({ ...machine.env, run }, mayRemember)).join('');
+    (await checkMasterProgramsCanStart({ ...machine.env, run }, mayRemember)).join('');
   assert.equal(await check(), '');
   return { machine, state, check };
 }

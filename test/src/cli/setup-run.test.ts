@@ -3,22 +3,22 @@
 import assert from 'node:assert/strict';
 import { warnIfWatchdogAddedDuringPause } from '../../../src/cli/setup.ts';
 import type { SetupContext } from '../../../src/cli/setup-options.ts';
-import { confirmAndRun } from '../../../src/cli/setup-run.ts';
-import { SETUP_FILE } from '../../../src/env/paths.ts';
+import { confirmAndRunSetupSteps } from '../../../src/cli/setup-run.ts';
+import { SETUP_YAML_FILE } from '../../../src/env/paths.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
 onMachine('setup keeps an edit that was saved while it waited for the confirmation', async (machine) => {
   const env = machine.withHost({});
   const confirm = async () => {
-    machine.put(SETUP_FILE, 'mode: observe\n');
+    machine.put(SETUP_YAML_FILE, 'mode: observe\n');
     return true;
   };
   const context = { env, io: { confirm, print: () => {} } } as unknown as SetupContext;
-  const result = await confirmAndRun(context, [
-    { text: 'write', file: SETUP_FILE, content: 'mode: armed\n' },
+  const result = await confirmAndRunSetupSteps(context, [
+    { text: 'write', file: SETUP_YAML_FILE, content: 'mode: armed\n' },
   ]);
   assert.equal(result.kind, 'failed');
-  assert.equal(env.files.read(SETUP_FILE).value, 'mode: observe\n');
+  assert.equal(env.files.read(SETUP_YAML_FILE).value, 'mode: observe\n');
 });
 
 onMachine(

@@ -6,7 +6,7 @@ import {
   cacheIdleNodePassResult,
   invalidateNodePassCache,
   readCachedNodePassProblems,
-  readClusterFingerprints,
+  readMembershipAndCibFingerprints,
 } from '../../../src/cluster/node-pass-cache.ts';
 import { measureForwardClockStep, observeCluster } from '../../../src/cluster/observe.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-settings.ts';
@@ -14,8 +14,8 @@ import type { Env, Files } from '../../../src/env/env.ts';
 import {
   CLOCK_OFFSET_FILE,
   LAST_IDLE_NODE_PASS_FILE,
-  NODE_OBSERVATIONS_FILE,
-  NODE_OBSERVATIONS_LOCK_FILE,
+  LOCAL_FENCING_HISTORY_FILE,
+  LOCAL_FENCING_HISTORY_LOCK_FILE,
 } from '../../../src/env/paths.ts';
 import { formatProcessIdentity } from '../../../src/env/process.ts';
 import type { Problem } from '../../../src/problems/problem.ts';
@@ -37,7 +37,7 @@ const REQUEST = {
  * observations, in order. `onBusy` is called each time the lock is found, and may remove it.
  */
 async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise<readonly string[]> {
-  machine.put(NODE_OBSERVATIONS_LOCK_FILE, formatProcessIdentity(machine.env));
+  machine.put(LOCAL_FENCING_HISTORY_LOCK_FILE, formatProcessIdentity(machine.env));
   const seen: string[] = [];
   const { files } = machine.env;
   const env: Env = {
@@ -47,18 +47,18 @@ async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise
       ...files,
       create: (path, text) => {
         const created = files.create(path, text);
-        if (path === NODE_OBSERVATIONS_LOCK_FILE && created.kind === 'exists') {
+        if (path === LOCAL_FENCING_HISTORY_LOCK_FILE && created.kind === 'exists') {
           seen.push('busy');
           onBusy();
         }
         return created;
       },
       read: (path) => {
-        if (path === NODE_OBSERVATIONS_FILE) seen.push('read');
+        if (path === LOCAL_FENCING_HISTORY_FILE) seen.push('read');
         return files.read(path);
       },
       write: (path, text, mode) => {
-        if (path === NODE_OBSERVATIONS_FILE) seen.push('write');
+        if (path === LOCAL_FENCING_HISTORY_FILE) seen.push('write');
         return files.write(path, text, mode);
       },
     },
@@ -69,9 +69,11 @@ async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise
 }
 
 onMachine('the saved observations are read only after the lock is free', async (machine) => {
-  const seen = await observeWhileLocked(machine, () => machine.env.files.remove(NODE_OBSERVATIONS_LOCK_FILE));
+  const seen = await observeWhileLocked(machine, () =>
+    machine.env.files.remove(LOCAL_FENCING_HISTORY_LOCK_FILE),
+  );
   assert.deepEqual(seen, ['busy', 'read', 'write']);
-  assert.equal(machine.read(NODE_OBSERVATIONS_LOCK_FILE), undefined);
+  assert.equal(machine.read(LOCAL_FENCING_HISTORY_LOCK_FILE), undefined);
 });
 
 onMachine(
@@ -143,7 +145,7 @@ function afterPass(title: string, body: (machine: Machine) => void): void {
   onMachine(title, (machine) => {
     machine.put(RING, Buffer.alloc(8, 1));
     machine.put(CIB, '<cib/>');
-    cacheIdleNodePassResult(machine.env, readClusterFingerprints(machine.env), PROBLEMS);
+    cacheIdleNodePassResult(machine.env, readMembershipAndCibFingerprints(machine.env), PROBLEMS);
     body(machine);
   });
 }
@@ -191,7 +193,7 @@ for (const text of [
 }
 
 afterPass('the result is not used if the membership changed during the pass', (machine) => {
-  const changeMarks = readClusterFingerprints(machine.env);
+  const changeMarks = readMembershipAndCibFingerprints(machine.env);
   machine.put(RING, Buffer.alloc(8, 3));
   cacheIdleNodePassResult(machine.env, changeMarks, []);
   assert.equal(unresolved(machine), undefined);
@@ -199,12 +201,12 @@ afterPass('the result is not used if the membership changed during the pass', (m
 
 afterPass('the result of a monitor just after a change of the membership is not reused', (machine) => {
   machine.put(RING, Buffer.alloc(8, 3));
-  cacheIdleNodePassResult(machine.env, readClusterFingerprints(machine.env, 'monitor'), []);
+  cacheIdleNodePassResult(machine.env, readMembershipAndCibFingerprints(machine.env, 'monitor'), []);
   assert.equal(unresolved(machine), undefined);
 });
 
 onMachine('nothing is saved without a ring id and a configuration of Pacemaker', (machine) => {
-  assert.equal(readClusterFingerprints(machine.env), undefined);
+  assert.equal(readMembershipAndCibFingerprints(machine.env), undefined);
   cacheIdleNodePassResult(machine.env, undefined, []);
   assert.equal(machine.read(LAST_IDLE_NODE_PASS_FILE), undefined);
 });

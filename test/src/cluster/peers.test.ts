@@ -6,14 +6,14 @@ import {
   askCandidatesWhoIsMaster,
   askIfNodesAreUp,
   askNodeWhoIsMaster,
+  askPeersAndReadOwnConfigSerial,
   findAnsweringNodes,
   findSignOfLife,
-  pollPeers,
   queryConfigsNamingOtherMaster,
   readSerialMarkingSelfOffline,
-  trackCandidatesYetToFollow,
+  recordCandidatesUnawareOfMaster,
 } from '../../../src/cluster/peers.ts';
-import type { PeerQuestion } from '../../../src/cluster/rules/votes.ts';
+import type { WhoIsMasterQuery } from '../../../src/cluster/rules/votes.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { CANDIDATES_UNAWARE_OF_MASTER_FILE } from '../../../src/env/paths.ts';
 import { readFileOrEmpty } from '../../../src/env/process.ts';
@@ -41,14 +41,14 @@ async function clusterAfter(...commands: readonly string[]): Promise<IdleCluster
   return cluster;
 }
 
-function poll(cluster: IdleCluster, ...questions: readonly PeerQuestion[]) {
-  return cluster.on('h1', (env) => pollPeers(env, ssconfOf(env), questions));
+function poll(cluster: IdleCluster, ...questions: readonly WhoIsMasterQuery[]) {
+  return cluster.on('h1', (env) => askPeersAndReadOwnConfigSerial(env, ssconfOf(env), questions));
 }
 
 function track(cluster: IdleCluster, when: 'role-started' | 'later'): Promise<string> {
   return cluster.on('h1', async (env) => {
     markMasterStarted(env);
-    await trackCandidatesYetToFollow(env, ssconfOf(env), when);
+    await recordCandidatesUnawareOfMaster(env, ssconfOf(env), when);
     return env.files.stat(CANDIDATES_UNAWARE_OF_MASTER_FILE).kind === 'missing'
       ? 'none'
       : readFileOrEmpty(env, CANDIDATES_UNAWARE_OF_MASTER_FILE);

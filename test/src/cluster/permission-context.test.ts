@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import {
-  examineQueueDrainFlag,
-  observeIfMasterIsReplaced,
+  checkIfJobQueueIsDrained,
+  checkWhetherMasterWasReplaced,
   observePermissionContext,
 } from '../../../src/cluster/permission-context.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
@@ -46,20 +46,23 @@ it('a master that has missed a failover learns of it from the candidates', async
   cluster.command('stop-daemon h1 noded', 'master-failover h2 no-voting');
   await cluster.pass(5);
   assert.deepEqual(await listConditions(cluster), ['newer-master']);
-  assert.equal((await cluster.on('h1', observeIfMasterIsReplaced)).conditions.at(-1)?.kind, 'newer-master');
+  assert.equal(
+    (await cluster.on('h1', checkWhetherMasterWasReplaced)).conditions.at(-1)?.kind,
+    'newer-master',
+  );
 });
 
 it('a newer master is not ruled out without ssconf', async () => {
   const cluster = await idleCluster();
   cluster.command('remove-ssconf h1 master_node');
-  assert.equal((await cluster.on('h1', observeIfMasterIsReplaced)).examined['newer-master'], false);
+  assert.equal((await cluster.on('h1', checkWhetherMasterWasReplaced)).examined['newer-master'], false);
 });
 
 it('the state of the queue is unknown if its drain flag cannot be read', async () => {
   const cluster = await idleCluster();
   const stat = () => ({ kind: 'unreadable', message: 'EIO' }) as const;
   const found = await cluster.on('h1', (env) =>
-    examineQueueDrainFlag({ ...env, files: { ...env.files, stat } }),
+    checkIfJobQueueIsDrained({ ...env, files: { ...env.files, stat } }),
   );
   assert.deepEqual(found, { 'queue-drained': undefined });
 });

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { observeAndFence } from '../../../src/cluster/power.ts';
+import { fenceNodeIfPermitted } from '../../../src/cluster/power.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { pause, ssconfOf } from './envs.ts';
 
 /** Asks h1 to fence h3, with tags that may be outdated. Returns whether h3 has lost its power. */
 async function fence(cluster: IdleCluster, resting: readonly string[] = []): Promise<boolean> {
   const result = await cluster.on('h1', (env) =>
-    observeAndFence(env, { ...ssconfOf(env), clusterTags: [] }, 'automatic', 'h3.lab.test', resting),
+    fenceNodeIfPermitted(env, { ...ssconfOf(env), clusterTags: [] }, 'automatic', 'h3.lab.test', resting),
   );
   assert.equal(result.kind, cluster.host('h3').on ? 'failed' : 'done');
   return !cluster.host('h3').on;

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  isSnapshotCurrent,
+  isClusterSnapshotStillValid,
   measureForwardClockStep,
   observeClusterForAgent,
   observeClusterForCli,
-  recordHealthySince,
   recordNodesAliveAfterFencing,
+  storeNodeHealthySinceTimes,
 } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-settings.ts';
@@ -16,9 +16,9 @@ import { findNodeState } from '../../../src/cluster/rules/snapshot.ts';
 import type { Env } from '../../../src/env/env.ts';
 import {
   CLOCK_OFFSET_FILE,
+  LOCAL_FENCING_HISTORY_FILE,
+  LOCAL_FENCING_HISTORY_LOCK_FILE,
   NODE_HEALTHY_SINCE_FILE,
-  NODE_OBSERVATIONS_FILE,
-  NODE_OBSERVATIONS_LOCK_FILE,
 } from '../../../src/env/paths.ts';
 import { formatProcessIdentity, readFileOrEmpty } from '../../../src/env/process.ts';
 import { readSimulatedFaults } from '../../../src/ocf/simulation.ts';
@@ -64,14 +64,16 @@ describe('an observation', () => {
     await cluster.on('h1', asCommand);
     assert.deepEqual(cluster.effects('write'), []);
     await cluster.on('h1', asAgent);
-    assert.deepEqual(cluster.effects('write'), [CLOCK_OFFSET_FILE, NODE_OBSERVATIONS_FILE]);
+    assert.deepEqual(cluster.effects('write'), [CLOCK_OFFSET_FILE, LOCAL_FENCING_HISTORY_FILE]);
   });
 
   it('is stored under a lock', async () => {
     const cluster = await idleCluster();
     const locks: string[] = [];
     cluster.world.onEffect = ({ host, text }) => {
-      if (text === NODE_OBSERVATIONS_FILE) locks.push(host.disk.stat(NODE_OBSERVATIONS_LOCK_FILE).kind);
+      if (text === LOCAL_FENCING_HISTORY_FILE) {
+        locks.push(host.disk.stat(LOCAL_FENCING_HISTORY_LOCK_FILE).kind);
+      }
     };
     await cluster.on('h1', asAgent);
     assert.deepEqual(locks, ['file']);
@@ -83,7 +85,7 @@ describe('an observation', () => {
     cluster.command('run-full h1');
     await cluster.on('h1', async (env) => {
       const { states } = await asAgent(withLog(env, log));
-      recordHealthySince(withLog(env, log), states);
+      storeNodeHealthySinceTimes(withLog(env, log), states);
     });
     assert.match(log.join(), /observations could not be saved.*healthy could not be saved/);
   });
@@ -92,11 +94,11 @@ describe('an observation', () => {
     const cluster = await afterFencing();
     assert.ok(
       await isFenced(cluster, (env) => {
-        env.files.write(NODE_OBSERVATIONS_LOCK_FILE, formatProcessIdentity(env));
+        env.files.write(LOCAL_FENCING_HISTORY_LOCK_FILE, formatProcessIdentity(env));
         return asAgent(env);
       }),
     );
-    assert.ok(cluster.effects('write').includes(NODE_OBSERVATIONS_FILE));
+    assert.ok(cluster.effects('write').includes(LOCAL_FENCING_HISTORY_FILE));
   });
 
   it('asks Corosync only if a node is not fully online', async () => {
@@ -123,7 +125,7 @@ describe('an observation', () => {
     const snapshot = await cluster.on('h1', asCommand);
     const isValidAfter = (ms: number) =>
       cluster.on('h1', (env) =>
-        isSnapshotCurrent(
+        isClusterSnapshotStillValid(
           { ...env, clock: { ...env.clock, monotonic: () => 500 + ms } },
           { ...snapshot, observedMs: 500 },
           1_000,
@@ -137,7 +139,7 @@ describe('an observation', () => {
   });
 
   it('is never reused without a ring, or with remote nodes', async () => {
-    const isValid = async (env: Env) => isSnapshotCurrent(env, await asCommand(env), 60_000);
+    const isValid = async (env: Env) => isClusterSnapshotStillValid(env, await asCommand(env), 60_000);
     const plain = await idleCluster();
     assert.equal(
       await plain.on('h1', (env) => isValid({ ...env, files: { ...env.files, list: () => [] } })),
@@ -205,7 +207,7 @@ describe('a fencing', () => {
 });
 
 describe('the time since which a node is healthy', () => {
-  const record = async (env: Env) => recordHealthySince(env, (await asCommand(env)).states);
+  const record = async (env: Env) => storeNodeHealthySinceTimes(env, (await asCommand(env)).states);
 
   it('is kept from pass to pass, and only for healthy nodes', async () => {
     const cluster = await afterFencing();

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
 import { TASK_HUNG_AFTER_MS, TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import type { PeriodicTask } from '../../../src/state/task.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
@@ -32,7 +32,7 @@ function start(...tasks: readonly (Partial<PeriodicTask> & Pick<PeriodicTask, 'n
     await settle();
   };
   const listReported = () =>
-    readPublishedProblems(env).flatMap(({ problems }) =>
+    readUnexpiredProblemFiles(env).flatMap(({ problems }) =>
       problems.map(({ code, topic }) => `${code} ${topic}`),
     );
   return { runner, tick, logged, listReported };

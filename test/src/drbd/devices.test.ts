@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   disconnectFencedPeers,
-  queryDevices,
+  queryConfiguredDrbdDevices,
   readConnectionHistories,
   saveConnectionHistories,
 } from '../../../src/drbd/devices.ts';
@@ -20,13 +20,16 @@ it('a node without the DRBD module has no devices, and starts no process', async
   const host = new DrbdHost('primary');
   host.disk.remove('/proc/drbd');
   await disconnectFencedPeers(host.env, [B]);
-  assert.deepEqual([await queryDevices(host.env), host.commands], [{ kind: 'ok', value: [] }, []]);
+  assert.deepEqual(
+    [await queryConfiguredDrbdDevices(host.env), host.commands],
+    [{ kind: 'ok', value: [] }, []],
+  );
 });
 
 it('a device that Ganeti has not created is left out', async () => {
   const host = new DrbdHost('primary');
   host.settings = formatSettings(0, VOLUME).replace('resource0', 'nfs');
-  assert.deepEqual(await queryDevices(host.env), { kind: 'ok', value: [] });
+  assert.deepEqual(await queryConfiguredDrbdDevices(host.env), { kind: 'ok', value: [] });
 });
 
 describe('the connection history', () => {

@@ -1,8 +1,8 @@
 // Builds DRBD devices and records, for the tests of the rules.
 
 import assert from 'node:assert/strict';
-import type { AheadRecord, DrbdCibState } from '../../../src/drbd/rules/ahead-records.ts';
 import { type Device, parseDevices } from '../../../src/drbd/rules/device.ts';
+import type { DrbdCibState, NewerDataRecord } from '../../../src/drbd/rules/newer-data-records.ts';
 
 /** The states of one end, as /proc/drbd prints them. */
 const LINES = {
@@ -66,12 +66,12 @@ export const VOLUME = 'web.disk0_data';
 
 export const SINCE_MS = 1_700_000_000_000;
 
-export function aheadOn(node: string, isGivenUp = false, volume = VOLUME): AheadRecord {
+export function aheadOn(node: string, isGivenUp = false, volume = VOLUME): NewerDataRecord {
   return { volume, node, sinceMs: SINCE_MS, isGivenUp };
 }
 
 /** The records of an armed cluster in which `a` and `b` have promised. */
-export function armedWith(...ahead: readonly AheadRecord[]): DrbdCibState {
+export function armedWith(...ahead: readonly NewerDataRecord[]): DrbdCibState {
   const guards = new Map(['a', 'b'].map((node) => [node, 'guarded'] as const));
   return { siteHelper: '/bin/true', guards, ahead, exempt: [] };
 }

@@ -5,11 +5,11 @@ import { it } from 'node:test';
 import {
   findInstanceOfDevice,
   listFencePeerCalls,
-  publishSuspendedDevices,
+  reportSuspendedIoAsHealthProblem,
 } from '../../../src/drbd/fence-peer-calls.ts';
 import type { FencePeerVerdict } from '../../../src/drbd/rules/node.ts';
 import { DRBD_FENCE_PEER_CALLS_DIR } from '../../../src/env/paths.ts';
-import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { DEAD_PID, DrbdHost } from './host.ts';
 
 const LINKS_DIR = '/var/run/ganeti/instance-disks';
@@ -59,9 +59,9 @@ it('suspended devices are reported by their reason, and no advice resumes an out
     { kind: 'wait', because: 'another', isOutdated: true },
     { kind: 'refuse', because: 'another' },
   ];
-  publishSuspendedDevices(env, new Map(verdicts.map((verdict, minor) => [{ minor }, verdict])));
+  reportSuspendedIoAsHealthProblem(env, new Map(verdicts.map((verdict, minor) => [{ minor }, verdict])));
 
-  const problems = readPublishedProblems(env).flatMap((publication) => publication.problems);
+  const problems = readUnexpiredProblemFiles(env).flatMap((publication) => publication.problems);
   assert.deepEqual(
     problems.map(({ instances, remedy }) => [instances, remedy?.[0]?.command]),
     [
@@ -70,6 +70,6 @@ it('suspended devices are reported by their reason, and no advice resumes an out
     ],
   );
 
-  publishSuspendedDevices(env, new Map());
-  assert.deepEqual(readPublishedProblems(env), []);
+  reportSuspendedIoAsHealthProblem(env, new Map());
+  assert.deepEqual(readUnexpiredProblemFiles(env), []);
 });

@@ -2,7 +2,7 @@
 // each change.
 
 import assert from 'node:assert/strict';
-import { syncAheadRecords } from '../../../src/drbd/sync.ts';
+import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import type { Command, CommandOutcome, Env, NetResult, SocketStream } from '../../../src/env/env.ts';
 import { DRBD_FENCE_PEER_CALLS_DIR } from '../../../src/env/paths.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
@@ -225,7 +225,7 @@ export class DrbdHost {
 /** Returns a node that has done one round with a mirror in sync. */
 export async function settled(properties: Readonly<Record<string, string>> = HANDLER): Promise<DrbdHost> {
   const host = new DrbdHost('primary', properties);
-  assert.deepEqual(await syncAheadRecords(host.env, 'all'), { kind: 'done' });
+  assert.deepEqual(await syncNewerDataRecordsToCib(host.env, 'all'), { kind: 'done' });
   host.changes.length = 0;
   host.commands.length = 0;
   return host;
@@ -235,6 +235,6 @@ export async function settled(properties: Readonly<Record<string, string>> = HAN
 export async function losePeer(host: DrbdHost): Promise<string> {
   host.setState('suspended');
   host.call();
-  await syncAheadRecords(host.env, 'handler');
+  await syncNewerDataRecordsToCib(host.env, 'handler');
   return host.verdict;
 }

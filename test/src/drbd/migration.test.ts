@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { syncAheadRecords } from '../../../src/drbd/sync.ts';
+import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { KVM_DIR } from '../instances/qmp-server.ts';
 import { VOLUME } from './devices.ts';
@@ -34,11 +34,11 @@ for (const [what, file] of [
     await losePeer(host);
 
     host.elapsedMs = 29_000;
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.equal(host.verdict, 'call');
 
     host.elapsedMs = 30_000;
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.deepEqual([host.verdict, host.commands.filter((line) => line.startsWith('ss'))], ['allow', []]);
   });
 }
@@ -49,7 +49,7 @@ it('a device yields by the age of its own call', async () => {
   host.elapsedMs = 30_000;
   host.call(1);
   host.setState('demoted', 'demoted');
-  await syncAheadRecords(host.env, 'handler');
+  await syncNewerDataRecordsToCib(host.env, 'handler');
   assert.equal(host.verdict, 'allow,call');
 });
 
@@ -63,7 +63,7 @@ it('no socket is closed for the promotion of a secondary', async () => {
   const host = await migrating();
   host.setState('waiting');
   host.call();
-  await syncAheadRecords(host.env, 'handler');
+  await syncNewerDataRecordsToCib(host.env, 'handler');
   assert.deepEqual([host.verdict, host.changes], ['allow', [SET_OWN, RAISE]]);
 });
 

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { readConnectionHistories } from '../../../src/drbd/devices.ts';
-import { watchDrbd } from '../../../src/drbd/monitor.ts';
+import { monitorLocalDrbdDevices } from '../../../src/drbd/monitor.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { DrbdHost, HANDLER, RAISE, SET_OWN } from './host.ts';
 
 /** Runs a monitor, and returns whether it has started a process. */
 async function monitor(host: DrbdHost): Promise<boolean> {
   host.commands.length = 0;
-  await watchDrbd(host.env);
+  await monitorLocalDrbdDevices(host.env);
   return host.commands.length > 0;
 }
 

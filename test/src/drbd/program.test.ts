@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readLocalDrbdState } from '../../../src/drbd/local-state.ts';
-import { runDrbdTask } from '../../../src/drbd/program.ts';
+import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
 import { DRBD_LOCK_FILE } from '../../../src/env/paths.ts';
 import { formatProcessIdentity } from '../../../src/env/process.ts';
@@ -11,14 +11,14 @@ import { DrbdHost, HANDLER, PEER_RECORD, recordOf, settled } from './host.ts';
 
 it('an unknown subcommand does nothing', async () => {
   const host = new DrbdHost('primary', HANDLER);
-  assert.deepEqual([(await runDrbdTask(host.env, 'on')).kind, host.commands], ['failed', []]);
+  assert.deepEqual([(await runGanetiDrbdSubcommand(host.env, 'on')).kind, host.commands], ['failed', []]);
 });
 
 it('sync sets the guard, and answer leaves that to the monitor', async () => {
   const host = new DrbdHost('primary', HANDLER);
-  assert.deepEqual([await runDrbdTask(host.env, 'answer'), host.changes], [DONE, []]);
+  assert.deepEqual([await runGanetiDrbdSubcommand(host.env, 'answer'), host.changes], [DONE, []]);
   assert.deepEqual(
-    [await runDrbdTask(host.env, 'sync'), host.properties.get('drbd-guard-a')],
+    [await runGanetiDrbdSubcommand(host.env, 'sync'), host.properties.get('drbd-guard-a')],
     [DONE, 'guarded'],
   );
 });
@@ -27,7 +27,7 @@ for (const task of ['sync', 'off']) {
   it(`${task} does nothing while another process has the lock`, async () => {
     const host = await settled();
     host.disk.put(DRBD_LOCK_FILE, formatProcessIdentity(host.env));
-    assert.deepEqual([(await runDrbdTask(host.env, task)).kind, host.commands], ['failed', []]);
+    assert.deepEqual([(await runGanetiDrbdSubcommand(host.env, task)).kind, host.commands], ['failed', []]);
   });
 }
 
@@ -40,7 +40,7 @@ describe('answer', () => {
       host.pacemaker = host.elapsedMs < 3_000 ? 'no quorum' : 'quorum';
     };
     assert.deepEqual(
-      [await runDrbdTask(host.env, 'answer'), host.verdict, host.elapsedMs],
+      [await runGanetiDrbdSubcommand(host.env, 'answer'), host.verdict, host.elapsedMs],
       [DONE, 'allow', 3_000],
     );
   });
@@ -51,7 +51,10 @@ describe('answer', () => {
     host.setState('suspended', 'suspended');
     host.call(0);
     host.call(1);
-    assert.deepEqual(await runDrbdTask(host.env, 'answer'), failure('a device still waits for its peer'));
+    assert.deepEqual(
+      await runGanetiDrbdSubcommand(host.env, 'answer'),
+      failure('a device still waits for its peer'),
+    );
     assert.equal(host.verdict, 'call,allow');
   });
 });
@@ -61,14 +64,14 @@ describe('pacemaker-stops', () => {
 
   it('keeps the guards of a remaining majority', async () => {
     const host = await settled(PEER_GUARDED);
-    assert.deepEqual(await runDrbdTask(host.env, 'pacemaker-stops'), DONE);
+    assert.deepEqual(await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops'), DONE);
     assert.deepEqual(Object.fromEntries(host.properties), PEER_GUARDED);
   });
 
   it('does not count on a node that is stopping too', async () => {
     const host = await settled(PEER_GUARDED);
     host.nodes.c = { shutdown: true };
-    await runDrbdTask(host.env, 'pacemaker-stops');
+    await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
     assert.deepEqual(Object.fromEntries(host.properties), HANDLER);
   });
 
@@ -80,7 +83,7 @@ describe('pacemaker-stops', () => {
       const host = await settled(PEER_GUARDED);
       host.nodes.c = { shutdown: true };
       host.failing = failing;
-      assert.equal((await runDrbdTask(host.env, 'pacemaker-stops')).kind, 'failed');
+      assert.equal((await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops')).kind, 'failed');
     });
   }
 });
@@ -88,6 +91,6 @@ describe('pacemaker-stops', () => {
 it('off frees the node from its guard, but keeps the helper if the devices cannot be read', async () => {
   const host = await settled();
   host.failing = /drbdsetup show/;
-  assert.deepEqual([(await runDrbdTask(host.env, 'off')).kind, host.changes], ['failed', []]);
+  assert.deepEqual([(await runGanetiDrbdSubcommand(host.env, 'off')).kind, host.changes], ['failed', []]);
   assert.deepEqual(readLocalDrbdState(host.env).duty, { kind: 'none' });
 });

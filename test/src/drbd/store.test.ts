@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { saveConnectionHistories } from '../../../src/drbd/devices.ts';
-import { checkWriteQuorum, commitCibProperties, releaseWriteGuards } from '../../../src/drbd/store.ts';
+import { checkQuorumForCibWrite, commitCibProperties, releaseWriteGuards } from '../../../src/drbd/store.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
 import { deviceOf } from './devices.ts';
 import { DrbdHost, GUARDED, OWN, RAISE, recordOf, SET_OWN } from './host.ts';
@@ -18,7 +18,10 @@ for (const command of ['crm_node -q', 'crm_node --list', 'crm_mon']) {
   it(`a node has no write quorum if ${command} fails`, async () => {
     const host = new DrbdHost('primary');
     host.failing = new RegExp(command);
-    assert.deepEqual(await checkWriteQuorum(host.env), failure('Pacemaker does not answer on this node'));
+    assert.deepEqual(
+      await checkQuorumForCibWrite(host.env),
+      failure('Pacemaker does not answer on this node'),
+    );
   });
 }
 

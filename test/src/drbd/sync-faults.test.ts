@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { updateLocalDrbdState } from '../../../src/drbd/local-state.ts';
-import { runDrbdTask } from '../../../src/drbd/program.ts';
-import { syncAheadRecords } from '../../../src/drbd/sync.ts';
+import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
+import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import { DONE } from '../../../src/env/attempt.ts';
 import { DRBD_HELPER_PATH, DRBD_STATE_FILE } from '../../../src/env/paths.ts';
-import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { VOLUME } from './devices.ts';
 import { DrbdHost, HANDLER, losePeer, OWN, PEER_RECORD, RAISE, recordOf, SET_OWN, settled } from './host.ts';
@@ -20,7 +20,7 @@ describe('a node sets no guard', () => {
       if (line.startsWith('sh')) change(host);
     };
     assert.deepEqual(
-      [(await syncAheadRecords(host.env, 'all')).kind, host.changes],
+      [(await syncNewerDataRecordsToCib(host.env, 'all')).kind, host.changes],
       ['failed', [`helper ${DRBD_HELPER_PATH}`]],
     );
   }
@@ -47,7 +47,7 @@ describe('a node sets no guard', () => {
       const host = new DrbdHost('primary', HANDLER);
       Object.assign(host, difference);
       assert.deepEqual(
-        [await syncAheadRecords(host.env, 'all'), host.properties.has('drbd-guard-a')],
+        [await syncNewerDataRecordsToCib(host.env, 'all'), host.properties.has('drbd-guard-a')],
         [DONE, false],
       );
     });
@@ -70,7 +70,7 @@ describe('while Pacemaker does not answer', () => {
   it('a node obeys a guard whose release was cut short', async () => {
     const host = await settled();
     host.afterWrite = () => Object.assign(host, { pacemaker: 'stopped' });
-    assert.equal((await runDrbdTask(host.env, 'pacemaker-stops')).kind, 'failed');
+    assert.equal((await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops')).kind, 'failed');
     assert.equal(await losePeer(host), 'call');
   });
 
@@ -79,11 +79,11 @@ describe('while Pacemaker does not answer', () => {
     await losePeer(host);
     host.setState();
     host.pacemaker = 'stopped';
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
 
     host.pacemaker = 'quorum';
     for (const name of [OWN, 'drbd-guard-a']) host.properties.delete(name);
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     assert.ok(host.properties.has(OWN));
   });
 });
@@ -99,7 +99,7 @@ describe('a record', () => {
   it('of unrecorded writes stays although the device is now outdated', async () => {
     const host = new DrbdHost('alone', HANDLER);
     host.pacemaker = 'stopped';
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
 
     host.pacemaker = 'quorum';
     host.afterWrite = () => host.properties.set(PEER_RECORD, recordOf('b'));
@@ -114,14 +114,17 @@ describe('a record', () => {
 
     host.setState();
     host.pacemaker = 'quorum';
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     assert.deepEqual(host.changes, []);
   });
 
   it('is not removed without quorum', async () => {
     const host = new DrbdHost('primary', { [OWN]: recordOf('a') });
     host.pacemaker = 'no quorum';
-    assert.deepEqual([(await syncAheadRecords(host.env, 'handler')).kind, host.changes], ['failed', []]);
+    assert.deepEqual(
+      [(await syncNewerDataRecordsToCib(host.env, 'handler')).kind, host.changes],
+      ['failed', []],
+    );
   });
 
   for (const [kind, properties] of [
@@ -133,7 +136,7 @@ describe('a record', () => {
       await losePeer(host);
       host.setState();
       host.properties.delete(OWN);
-      await syncAheadRecords(host.env, 'all');
+      await syncNewerDataRecordsToCib(host.env, 'all');
       assert.ok(!host.properties.has(OWN));
     });
   }
@@ -144,7 +147,7 @@ describe('a record', () => {
     host.setState('waiting');
     host.properties.set(OWN, recordOf('a').replace('ahead', 'given-up'));
     host.properties.delete('drbd-guard-a');
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     assert.match(host.properties.get(OWN) ?? '', /^given-up/);
   });
 });
@@ -155,7 +158,7 @@ describe('a call', () => {
     host.setState('primary', 'suspended');
     host.call(0);
     host.call(1);
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.equal(host.verdict, 'refuse,allow');
   });
 
@@ -163,14 +166,14 @@ describe('a call', () => {
     const host = await settled();
     host.setState('suspended', 'suspended');
     host.call(0);
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 
   it('that is refused is logged with the reason', async () => {
     const host = new DrbdHost('waiting', { [PEER_RECORD]: recordOf('b') });
     host.call();
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.deepEqual(host.log, [
       `warning: drbd0 (${VOLUME}) is not promoted: the copy on b has newer writes`,
     ]);
@@ -192,7 +195,10 @@ describe('a call', () => {
 it('a round fails without an error on a host that has neither Ganeti nor DRBD', async () => {
   const { disk, env } = new DrbdHost('primary');
   for (const file of ['/proc/drbd', `${DATA}/ssconf_node_list`]) disk.remove(file);
-  assert.deepEqual([(await syncAheadRecords(env, 'all')).kind, readPublishedProblems(env)], ['failed', []]);
+  assert.deepEqual(
+    [(await syncNewerDataRecordsToCib(env, 'all')).kind, readUnexpiredProblemFiles(env)],
+    ['failed', []],
+  );
 });
 
 it('the local state is written only when it changes', () => {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { disconnectFencedPeers } from '../../../src/drbd/devices.ts';
-import { runDrbdTask } from '../../../src/drbd/program.ts';
-import { syncAheadRecords } from '../../../src/drbd/sync.ts';
+import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
+import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import {
   DRBD_CONNECTION_HISTORY_FILE,
   DRBD_HELPER_PATH,
@@ -12,7 +12,7 @@ import {
   PACEMAKER_STOPPING_FILE,
 } from '../../../src/env/paths.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
-import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { KVM_DIR } from '../instances/qmp-server.ts';
 import {
@@ -30,7 +30,7 @@ import {
 } from './host.ts';
 
 const listProblems = ({ env }: DrbdHost): readonly string[] =>
-  readPublishedProblems(env).flatMap(({ problems }) => problems.map(formatProblem));
+  readUnexpiredProblemFiles(env).flatMap(({ problems }) => problems.map(formatProblem));
 
 describe('a primary that has lost its peer', () => {
   it('goes on only after its record is stored so that it wins over each minority', async () => {
@@ -43,7 +43,7 @@ describe('a primary that has lost its peer', () => {
     const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
     assert.deepEqual([await losePeer(host), host.changes], ['call', []]);
     assert.match(listProblems(host).join(), /^GNH438 .*has no quorum.*drbdsetup resume-io 0$/);
-    await syncAheadRecords(Object.assign(host, { pacemaker: 'quorum' }).env, 'handler');
+    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'quorum' }).env, 'handler');
     assert.deepEqual([host.verdict, listProblems(host)], ['allow', []]);
   });
 
@@ -76,28 +76,28 @@ describe('a primary that has lost its peer', () => {
 
   it('goes on if Pacemaker was stopped on purpose, and stores the record before its next guard', async () => {
     const host = await settled();
-    await runDrbdTask(host.env, 'pacemaker-stops');
+    await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
     host.pacemaker = 'stopped';
     assert.equal(await losePeer(host), 'allow');
     // The guest is stopped before Pacemaker is back, so only the node's local state knows of its writes.
     host.disk.put('/proc/drbd', '');
     host.env.files.remove(PACEMAKER_STOPPING_FILE);
     host.changes.length = 0;
-    await syncAheadRecords(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
+    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
   });
 
   it('is resumed if its handler was killed', async () => {
     const host = await settled();
     host.setState('suspended');
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'resume-io 0']);
   });
 
   it('is not resumed if the policy and the handler belong to the site', async () => {
     const host = await settled({});
     host.setState('suspended');
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     assert.deepEqual(host.changes, []);
   });
 
@@ -114,7 +114,7 @@ describe('a primary that has lost its peer', () => {
     host.disk.put('/proc/drbd', '');
     for (const name of [OWN, 'drbd-guard-a']) host.properties.delete(name);
     host.changes.length = 0;
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
   });
 
@@ -122,7 +122,7 @@ describe('a primary that has lost its peer', () => {
     const host = await settled();
     await losePeer(host);
     host.setState('primary');
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.equal(host.properties.has(OWN), false);
   });
 });
@@ -143,7 +143,7 @@ describe('a mirror that breaks during a live migration', () => {
     host.setState('suspended');
     host.call();
     host.elapsedMs += ageSeconds * 1_000;
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     return host.verdict;
   }
 
@@ -177,10 +177,10 @@ describe('a mirror that breaks during a live migration', () => {
     const host = await settled();
     host.setState('demoted');
     host.call();
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.deepEqual([host.verdict, host.changes], ['call', []]);
     host.properties.set(PEER_RECORD, recordOf('b'));
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
   });
 
@@ -194,7 +194,7 @@ describe('a mirror that breaks during a live migration', () => {
 it('an outdated copy is not promoted, and stores no record', async () => {
   const host = new DrbdHost('waiting', { ...GUARDED, [PEER_RECORD]: recordOf('b') });
   host.call();
-  await syncAheadRecords(host.env, 'handler');
+  await syncNewerDataRecordsToCib(host.env, 'handler');
   assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
 });
 
@@ -203,14 +203,14 @@ it('an outdated copy is not promoted while Pacemaker is stopped, until it has ca
   const promote = async (): Promise<string> => {
     host.setState('waiting');
     host.call();
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     return host.verdict;
   };
-  await runDrbdTask(host.env, 'pacemaker-stops');
+  await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
   host.pacemaker = 'stopped';
   assert.equal(await promote(), 'refuse');
   host.setState('secondary');
-  await syncAheadRecords(host.env, 'handler');
+  await syncNewerDataRecordsToCib(host.env, 'handler');
   assert.equal(await promote(), 'allow');
 });
 
@@ -223,7 +223,7 @@ describe('a node that cannot read its own state', () => {
       const host = new DrbdHost(state, GUARDED);
       host.env.files.remove(`${DATA}/ssconf_node_list`);
       host.call();
-      await syncAheadRecords(host.env, 'handler');
+      await syncNewerDataRecordsToCib(host.env, 'handler');
       assert.equal(host.verdict, verdict);
       assert.match(listProblems(host).join(), problems);
     });
@@ -233,7 +233,7 @@ describe('a node that cannot read its own state', () => {
 describe('the guard of a node', () => {
   it('comes after the helper, and after the policy of each device', async () => {
     const host = Object.assign(new DrbdHost('primary', HANDLER), { hasPolicy: false });
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     const policy = 'disk-options 0 --fencing=resource-and-stonith';
     assert.deepEqual(host.changes, [`helper ${DRBD_HELPER_PATH}`, policy, 'set drbd-guard-a guarded', RAISE]);
   });
@@ -249,7 +249,7 @@ describe('the guard of a node', () => {
     it(`is released ${why}: first the others stop relying on it, and then the node is free`, async () => {
       const host = await settled();
       release(host);
-      await syncAheadRecords(host.env, 'all');
+      await syncNewerDataRecordsToCib(host.env, 'all');
       assert.deepEqual(host.changes, ['set drbd-guard-a releasing', RAISE, 'delete drbd-guard-a']);
       host.pacemaker = 'no quorum';
       assert.equal(await losePeer(host), 'allow');
@@ -260,7 +260,7 @@ describe('the guard of a node', () => {
     const host = Object.assign(await settled({ ...HANDLER, 'drbd-guard-b': 'guarded' }), {
       nodes: { a: {}, b: {}, c: { online: false } },
     });
-    await runDrbdTask(host.env, 'pacemaker-stops');
+    await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
     const withdrawal = (node: string) => [
       `set drbd-guard-${node} releasing`,
       RAISE,
@@ -271,7 +271,7 @@ describe('the guard of a node', () => {
 
   it('cannot be released without quorum', async () => {
     const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
-    await runDrbdTask(host.env, 'pacemaker-stops');
+    await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
     assert.deepEqual([await losePeer(host), host.changes], ['call', []]);
   });
 });
@@ -282,7 +282,7 @@ describe('a crash between two writes', () => {
     host.afterWrite = () => {
       throw new Error('killed');
     };
-    await assert.rejects(syncAheadRecords(host.env, 'all'), /killed/);
+    await assert.rejects(syncNewerDataRecordsToCib(host.env, 'all'), /killed/);
     host.afterWrite = () => {};
   }
 
@@ -294,7 +294,7 @@ describe('a crash between two writes', () => {
     await crashAfterWrite(host);
     assert.deepEqual([host.verdict, host.changes], ['call', [SET_OWN]]);
 
-    await syncAheadRecords(host.env, 'handler');
+    await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.deepEqual([host.verdict, host.changes], ['allow', [SET_OWN, SET_OWN, RAISE]]);
   });
 
@@ -321,14 +321,14 @@ describe('a crash between two writes', () => {
 describe('the removal of the handler', () => {
   it("resumes each device before it restores the site's helper, also without Pacemaker", async () => {
     const host = Object.assign(await settled({ 'drbd-handler': '/sbin/own' }), { pacemaker: 'stopped' });
-    await runDrbdTask(host.env, 'off');
+    await runGanetiDrbdSubcommand(host.env, 'off');
     assert.deepEqual(host.changes, ['disk-options 0 --fencing=dont-care', 'resume-io 0', 'helper /sbin/own']);
     assert.equal(host.disk.read(DRBD_HELPER_PATH).value, undefined);
   });
 
   it("leaves the site's own policy alone", async () => {
     const host = new DrbdHost('primary', {});
-    await syncAheadRecords(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
     assert.deepEqual([host.changes, host.disk.read(KERNEL_HELPER).value], [[], '/bin/true\n']);
   });
 });
@@ -338,7 +338,7 @@ it('a node whose Pacemaker stops marks its connections as lost', async () => {
   const readEnd = (): unknown =>
     JSON.parse(host.disk.read(DRBD_CONNECTION_HISTORY_FILE).value ?? '').minors[0].end;
   assert.equal(readEnd(), undefined);
-  await runDrbdTask(host.env, 'pacemaker-stops');
+  await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
   assert.equal(readEnd(), 'lost');
 });
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { runDrbdTask } from '../../../src/drbd/program.ts';
-import { syncAheadRecords } from '../../../src/drbd/sync.ts';
+import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
+import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import { readOriginalUsermodeHelper } from '../../../src/drbd/usermode-helper.ts';
 import { DONE } from '../../../src/env/attempt.ts';
 import { DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
@@ -32,25 +32,25 @@ for (const path of ['/bin/x; reboot', 'reboot; /bin/x', DRBD_HELPER_PATH]) {
 it('the helper is selected for the next load of the module, until it is removed', async () => {
   const host = new DrbdHost('primary', HANDLER);
   for (const file of ['/proc/drbd', KERNEL_HELPER]) host.disk.remove(file);
-  await syncAheadRecords(host.env, 'all');
+  await syncNewerDataRecordsToCib(host.env, 'all');
   assert.equal(host.disk.read(MODPROBE_FILE).value, `options drbd usermode_helper=${DRBD_HELPER_PATH}\n`);
   assert.deepEqual(host.changes, ['set drbd-guard-a guarded', RAISE]);
 
-  await runDrbdTask(host.env, 'off');
+  await runGanetiDrbdSubcommand(host.env, 'off');
   assert.equal(host.disk.stat(MODPROBE_FILE).kind, 'missing');
 });
 
 it('an installed helper needs no write, so a full disk does not end the guard', async () => {
   const host = await settled();
   host.disk.fault = 'full';
-  assert.deepEqual([await syncAheadRecords(host.env, 'all'), host.changes], [DONE, []]);
+  assert.deepEqual([await syncNewerDataRecordsToCib(host.env, 'all'), host.changes], [DONE, []]);
 });
 
 it('a diskless device gets neither the policy nor a record', async () => {
   const host = await settled();
   host.settings = formatSettings(0, VOLUME, false).replace(/ disk\t.*/, '');
   assert.deepEqual(
-    [await losePeer(host), await syncAheadRecords(host.env, 'all'), host.changes],
+    [await losePeer(host), await syncNewerDataRecordsToCib(host.env, 'all'), host.changes],
     ['refuse', DONE, []],
   );
 });
@@ -69,7 +69,7 @@ for (const [step, fault] of [
     host.settings = formatSettings(0, VOLUME, false) + formatSettings(1, SECOND_VOLUME, false);
     fault(host);
     assert.deepEqual(
-      [(await syncAheadRecords(host.env, 'all')).kind, host.properties.has('drbd-guard-a')],
+      [(await syncNewerDataRecordsToCib(host.env, 'all')).kind, host.properties.has('drbd-guard-a')],
       ['failed', false],
     );
   });
@@ -78,17 +78,20 @@ for (const [step, fault] of [
 it('the helper stays as long as a device keeps the policy', async () => {
   const host = await settled();
   host.failing = /disk-options/;
-  assert.deepEqual([(await runDrbdTask(host.env, 'off')).kind, host.changes], ['failed', []]);
+  assert.deepEqual([(await runGanetiDrbdSubcommand(host.env, 'off')).kind, host.changes], ['failed', []]);
 });
 
 it('the removal does not resume a device without the policy', async () => {
   const host = await settled();
   host.hasPolicy = false;
-  assert.deepEqual([await runDrbdTask(host.env, 'off'), host.changes], [DONE, ['helper /bin/true']]);
+  assert.deepEqual(
+    [await runGanetiDrbdSubcommand(host.env, 'off'), host.changes],
+    [DONE, ['helper /bin/true']],
+  );
 });
 
 it('a device that was suspended before our helper was installed is recorded and resumed', async () => {
   const host = new DrbdHost('suspended', HANDLER);
-  await syncAheadRecords(host.env, 'all');
+  await syncNewerDataRecordsToCib(host.env, 'all');
   assert.deepEqual(host.changes.slice(0, 3), [SET_OWN, RAISE, 'resume-io 0']);
 });

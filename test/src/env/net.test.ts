@@ -9,7 +9,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NetResult, SocketStream } from '../../../src/env/env.ts';
-import { shortenUdpTimeoutForFenced } from '../../../src/env/process.ts';
+import { shortenUdpTimeoutForFencedHosts } from '../../../src/env/process.ts';
 import { loopback } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture } from '../pacemaker/fixtures.ts';
@@ -164,7 +164,7 @@ describe('UDP questions to a host that was just fenced', { timeout: 20_000 }, ()
   /** Returns the answers that arrived before `askUdp` returned. */
   async function ask(to: readonly string[]): Promise<readonly string[]> {
     const heard: string[] = [];
-    await shortenUdpTimeoutForFenced(machine.env, [fenced]).net.askUdp({
+    await shortenUdpTimeoutForFencedHosts(machine.env, [fenced]).net.askUdp({
       to: to.map((address) => ({ address: address, port, payload: address })),
       timeoutMs: LONG_MS,
       again: { atMs: [], isUnanswered: (index) => !heard.includes(to[index] ?? '') },

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   type FenceDevice,
-  findUnsafeDevice,
+  findWhyDevicesAreUnsafeToQuery,
   formatFenceAgentStatusInput,
   parsePowerStatus,
   redactCibSecrets,
@@ -64,7 +64,7 @@ describe('setup refuses', () => {
       /^h1 and h2 /,
     ],
   ] as const) {
-    it(title, () => assert.match(findUnsafeDevice(devices) ?? '', reason));
+    it(title, () => assert.match(findWhyDevicesAreUnsafeToQuery(devices) ?? '', reason));
   }
 });
 
@@ -76,7 +76,7 @@ describe('setup accepts', () => {
     ['a power strip with a map', withMap('h1:1;h2:2', 'a', 'a')],
     ['a password with blanks', devicesOf('redfish', { password: 'two words' })],
   ] as const) {
-    it(title, () => assert.equal(findUnsafeDevice(devices), undefined));
+    it(title, () => assert.equal(findWhyDevicesAreUnsafeToQuery(devices), undefined));
   }
 });
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import * as v from 'valibot';
-import { checkLocalRequirements, checkRequirementsOn } from '../../../src/ganeti/node-requirements.ts';
+import { checkLocalRequirements, checkRequirementsOnNode } from '../../../src/ganeti/node-requirements.ts';
 import type { ClusterOnWorld } from '../../luxi-cluster/on-world.ts';
 import type { World } from '../../programs/world.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
@@ -26,7 +26,7 @@ function ask(luxid: ClusterOnWorld, world: World, atLast: 'answers' | 'fails') {
     if (missing.length > 0 && atLast === 'fails') return [false, 'no luck'];
     return [true, [['maintd-check-post.d/ganeti-ha', 2, JSON.stringify({ missing })]]];
   };
-  return checkRequirementsOn({ env: mortal(world.root).env, address: world.address(H2) }, PATHS);
+  return checkRequirementsOnNode({ env: mortal(world.root).env, address: world.address(H2) }, PATHS);
 }
 
 withInstance('a node is asked for the last of 1,200 paths, too', async (luxid, world) => {

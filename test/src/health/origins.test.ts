@@ -7,8 +7,8 @@ import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { observeStatus } from '../../../src/health/observe.ts';
 import { readOcfCall } from '../../../src/ocf/call.ts';
-import { actionFailure, degraded } from '../../../src/ocf/result.ts';
-import { createResultPublisher } from '../../../src/ocf-actions/publish.ts';
+import { actionFailure, degradedResult } from '../../../src/ocf/result.ts';
+import { createActionProblemFileWriter } from '../../../src/ocf-actions/publish.ts';
 import type { ReasonCode } from '../../../src/problems/codes.ts';
 import type { ProblemReportingSource } from '../../../src/problems/meanings/meaning.ts';
 import {
@@ -16,7 +16,7 @@ import {
   isReasonCode,
   REASON_CODE_DEFINITIONS,
 } from '../../../src/problems/reasons.ts';
-import { publishOneTimeProblem } from '../../../src/state/problems.ts';
+import { logAndStoreOneTimeProblem } from '../../../src/state/problems.ts';
 import { IDLE_REPAIR_STATE } from '../../../src/state/repair-state.ts';
 import { filesOf, PROJECT } from '../../runner/files.ts';
 import { parseCluster } from '../../simulator/scenario/cluster.ts';
@@ -49,7 +49,7 @@ async function hearOnMaster(say: (env: Env) => void): Promise<readonly string[]>
 }
 
 /** h2 is not the master, so no real monitor of `ganeti-master` replaces what is published in its name. */
-const publish = createResultPublisher('ganeti-master');
+const publish = createActionProblemFileWriter('ganeti-master');
 
 const callOf = (action: string) =>
   readOcfCall('ganeti-master', [action], { OCF_RESKEY_CRM_meta_interval: '20000' });
@@ -59,7 +59,7 @@ describe('the health on the master has', () => {
     const all = codesOf('monitor');
     for (const codes of [all.slice(0, 15), all.slice(15, 30), all.slice(30)]) {
       const found = codes.map((code) => ({ code, text: code }));
-      const result = { ...degraded({ code: 'GNH011', text: '' }), found };
+      const result = { ...degradedResult({ code: 'GNH011', text: '' }), found };
       assert.deepEqual(await hearOnMaster((env) => publish(env, callOf('monitor'), result)), codes);
     }
   });
@@ -74,7 +74,7 @@ describe('the health on the master has', () => {
 
   it('each event on another node', async () => {
     const say = (env: Env): void => {
-      for (const code of codesOf('event')) publishOneTimeProblem(env, { code, text: code });
+      for (const code of codesOf('event')) logAndStoreOneTimeProblem(env, { code, text: code });
     };
     assert.deepEqual(await hearOnMaster(say), codesOf('event'));
   });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import {
-  listShownProblems,
+  listHealthProblemsForDisplay,
   mergeSameProblemAcrossNodes,
   summarizeInstances,
 } from '../../../src/health/texts.ts';
@@ -40,7 +40,7 @@ it('an instance that a recovery is still starting is shown as a problem, unless 
     },
   ] as const;
   const listCodes = (code: 'GNH376' | 'GNH303' | 'GNH404', named: readonly string[] = []) =>
-    listShownProblems({
+    listHealthProblemsForDisplay({
       state: 'critical',
       isActing: true,
       instances,

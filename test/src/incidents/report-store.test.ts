@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { INCIDENT_REPORTS_FILE } from '../../../src/env/paths.ts';
-import { answerFaultReportExchange, type StoredFaultReport } from '../../../src/incidents/report-store.ts';
+import { type StoredFaultReport, storeAndReturnFaultReports } from '../../../src/incidents/report-store.ts';
 import { describeFault } from '../../../src/state/incident-tags.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 
@@ -14,7 +14,7 @@ function report(uuid: string, atMs: number, details = 'sdb'): StoredFaultReport 
 function candidate() {
   const files = makeDisk(() => 0);
   const send = (reports: unknown) =>
-    answerFaultReportExchange({ files, vars: { GANETI_MAINTD_REPORTS: JSON.stringify(reports) } });
+    storeAndReturnFaultReports({ files, vars: { GANETI_MAINTD_REPORTS: JSON.stringify(reports) } });
   return { files, send };
 }
 

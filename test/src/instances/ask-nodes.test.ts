@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { NodeWithInstances } from '../../../src/ganeti/guest-config.ts';
 import {
-  askNode,
+  askNodeForGuestsAndMirrors,
   canPollByStateFingerprint,
-  type GuestQueryDepth,
+  type GuestQueryDetailLevel,
   listDrbdDisks,
   type NodeQueryContext,
   queryGuestStateFingerprint,
@@ -35,9 +35,11 @@ function expectAnswer(answer: NodeGuestsReport | undefined): Answered {
 async function ask(
   cluster: ScriptedCluster,
   name: string,
-  depth: GuestQueryDepth = 'inspect',
+  depth: GuestQueryDetailLevel = 'inspect',
 ): Promise<Answered> {
-  return expectAnswer(await onNode(cluster, name, (access, node) => askNode(access, node, depth)));
+  return expectAnswer(
+    await onNode(cluster, name, (access, node) => askNodeForGuestsAndMirrors(access, node, depth)),
+  );
 }
 
 async function observeCopyOnH2(cluster: ScriptedCluster) {
@@ -47,7 +49,8 @@ async function observeCopyOnH2(cluster: ScriptedCluster) {
 
 it('a node that rejects the master is told apart from one that fails', async () => {
   const cluster = await scriptedCluster();
-  const askH3 = () => onNode(cluster, 'h3', (access, node) => askNode(access, node, 'list'));
+  const askH3 = () =>
+    onNode(cluster, 'h3', (access, node) => askNodeForGuestsAndMirrors(access, node, 'list'));
   cluster.sim.command('miss-new-certificates h3');
   assert.partialDeepStrictEqual(await askH3(), { kind: 'no-reply', isRefused: true });
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
-import { failDeadJobs } from '../../../src/instances/dead-jobs.ts';
+import { markDeadJobsAsFailed } from '../../../src/instances/dead-jobs.ts';
 import type { World } from '../../programs/world.ts';
 import { situationWith } from '../permissions/situations.ts';
 import { mortal } from '../repair/on-master.ts';
@@ -18,7 +18,7 @@ async function listCalls(world: World): Promise<readonly unknown[]> {
   env.files.write(`${DATA_DIR}/queue/job-7`, JSON.stringify(job));
   const calls: unknown[] = [];
   const call: LuxiCall = async (method, args) => calls.push([method, args]);
-  assert.equal(await failDeadJobs(call, [{ id: 7 }], env, situationWith()), true);
+  assert.equal(await markDeadJobsAsFailed(call, [{ id: 7 }], env, situationWith()), true);
   return calls;
 }
 

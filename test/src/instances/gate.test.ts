@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import {
   HOST_SHUTTING_DOWN_FILE,
-  INSTANCE_START_GATE_FILE,
-  MASTER_STARTED_FILE,
+  INSTANCES_NEEDING_START_CHECK_FILE,
+  MASTER_STARTED_MARKER_FILE,
 } from '../../../src/env/paths.ts';
 import { FORCED_JOB_REASON } from '../../../src/ganeti/job-preconditions.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
-import { runOpcodeSafetyGate, writeInDoubtInstancesFile } from '../../../src/instances/gate.ts';
+import { runOpcodeSafetyGate, writeInstancesNeedingStartCheck } from '../../../src/instances/gate.ts';
 import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
 import { buildHookVariables } from '../../simulator/ganeti/hook-variables.ts';
 import { putRunningOpcode } from './running-opcode.ts';
@@ -33,10 +33,10 @@ const REPLACED = /another node has become the master/;
 
 /** Writes the gate file, and returns its lines after the header. */
 async function publish(cluster: ScriptedCluster, membership = membershipWith()) {
-  await cluster.withSnapshot((snapshot, env) => writeInDoubtInstancesFile(env, snapshot, 41_999), {
+  await cluster.withSnapshot((snapshot, env) => writeInstancesNeedingStartCheck(env, snapshot, 41_999), {
     membership,
   });
-  return cluster.disk.read(INSTANCE_START_GATE_FILE).value?.split('\n').slice(1, -1);
+  return cluster.disk.read(INSTANCES_NEEDING_START_CHECK_FILE).value?.split('\n').slice(1, -1);
 }
 
 /** Runs the gate for an opcode on `web`, and returns `PASSED` or the text of the refusal. */
@@ -63,7 +63,10 @@ it('the gate file has the second in which the pass began, and lists no node that
   const cluster = await scriptedCluster();
   cluster.silence('h2', 'h3');
   await publish(cluster, membershipWith({ h2: FENCED }));
-  assert.match(cluster.disk.read(INSTANCE_START_GATE_FILE).value ?? '', /^\d+ \d+ 41\ndoubt web\ndead h2\n$/);
+  assert.match(
+    cluster.disk.read(INSTANCES_NEEDING_START_CHECK_FILE).value ?? '',
+    /^\d+ \d+ 41\ndoubt web\ndead h2\n$/,
+  );
 });
 
 it('a gate file that cannot be replaced is removed', async () => {
@@ -96,9 +99,9 @@ it('an instance on an offline node is in doubt until that node is dead', async (
 it('an instance that was not observed is in doubt', async () => {
   const cluster = await scriptedCluster();
   await cluster.withSnapshot((snapshot, env) =>
-    writeInDoubtInstancesFile(env, { ...snapshot, instances: new Map() }, 0),
+    writeInstancesNeedingStartCheck(env, { ...snapshot, instances: new Map() }, 0),
   );
-  assert.match(cluster.disk.read(INSTANCE_START_GATE_FILE).value ?? '', /doubt web/);
+  assert.match(cluster.disk.read(INSTANCES_NEEDING_START_CHECK_FILE).value ?? '', /doubt web/);
 });
 
 it('a second copy is refused, which only the command line can override', async () => {
@@ -160,7 +163,7 @@ it('a master is replaced by a candidate whose configuration is as new, or has th
 it("a master that holds Pacemaker's role does not count as replaced", async () => {
   const cluster = await scriptedCluster();
   cluster.forkConfig('h2');
-  cluster.disk.put(MASTER_STARTED_FILE, '');
+  cluster.disk.put(MASTER_STARTED_MARKER_FILE, '');
   assert.equal(await askGate(cluster, START), PASSED);
 });
 

@@ -6,11 +6,11 @@ import type { Env } from '../../../src/env/env.ts';
 import {
   GANETI_DATA_DIR,
   HOST_SHUTTING_DOWN_FILE,
-  INSTANCE_START_GATE_FILE,
+  INSTANCES_NEEDING_START_CHECK_FILE,
   LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
-  MASTER_STARTED_FILE,
-  MASTER_STARTING_FILE,
+  MASTER_STARTED_MARKER_FILE,
+  MASTER_STARTING_MARKER_FILE,
 } from '../../../src/env/paths.ts';
 import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
 import type { InstanceHookFacts } from '../../../src/instances/rules/instance-hook.ts';
@@ -60,14 +60,14 @@ it('the uptime and the time of the last migration are whole seconds', () => {
 it('a configured master role is held only while it is starting or started', () => {
   const cib = { [CIB_FILE]: '<primitive type="ganeti-master"/>' };
   assert.equal(readFacts(cib).masterRole, 'not-held');
-  for (const file of [MASTER_STARTING_FILE, MASTER_STARTED_FILE]) {
+  for (const file of [MASTER_STARTING_MARKER_FILE, MASTER_STARTED_MARKER_FILE]) {
     assert.equal(readFacts({ ...cib, [file]: '' }).masterRole, 'held');
   }
 });
 
 it('the gate file counts only if the current daemon wrote it, and only with whole names', () => {
   const read = (text: string) =>
-    readFacts({ [INSTANCE_START_GATE_FILE]: text, [MAINTD_PID_FILE]: '12 34\n' }).assessment;
+    readFacts({ [INSTANCES_NEEDING_START_CHECK_FILE]: text, [MAINTD_PID_FILE]: '12 34\n' }).assessment;
   assert.deepEqual(read('12 34 56\ndoubt web\ndead h3\n'), {
     beganSeconds: 56,
     isInDoubt: true,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import { encodeHookRequestAsEnv } from '../../../src/ganeti/hooks.ts';
-import { answerGuestsRequest, reportGuests } from '../../../src/instances/node-hook.ts';
+import { handleGuestsHookRequest, reportLocalGuestProcesses } from '../../../src/instances/node-hook.ts';
 import { formatDevice } from '../drbd/devices.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { answerQmp, formatQmp, KVM_DIR, type QmpScript, startQmp } from './qmp-server.ts';
@@ -15,7 +15,7 @@ const RUNNING = { name: 'web.lab.test', status: 'running', hasRuntime: false };
 
 describe('the report of the guests of a node', () => {
   it('is empty on a node without KVM', async () => {
-    assert.deepEqual(await reportGuests(scopedMachine().env), {
+    assert.deepEqual(await reportLocalGuestProcesses(scopedMachine().env), {
       guests: [],
       userDown: [],
       poweredOff: [],
@@ -30,7 +30,7 @@ describe('the report of the guests of a node', () => {
       socket.write(answerQmp(command, 'postmigrate', { status: 'completed', 'total-time': 9_120, ram: {} })),
     );
     machine.put(`${KVM_DIR}/conf/db.lab.test.runtime`, '[]');
-    const { guests } = await reportGuests(machine.env);
+    const { guests } = await reportLocalGuestProcesses(machine.env);
     assert.deepEqual(
       guests.toSorted((left, right) => left.name.localeCompare(right.name)),
       [
@@ -51,7 +51,7 @@ describe('the report of the guests of a node', () => {
     const machine = scopedMachine();
     await startQmp(machine, 'web.lab.test', RUNS);
     machine.put(`${KVM_DIR}/pid/web.lab.test`, '4711\n');
-    assert.deepEqual((await reportGuests(machine.env)).guests, [{ ...RUNNING, pid: 4711 }]);
+    assert.deepEqual((await reportLocalGuestProcesses(machine.env)).guests, [{ ...RUNNING, pid: 4711 }]);
   });
 
   it('does not wait for a QEMU whose process is stopped', async () => {
@@ -59,7 +59,7 @@ describe('the report of the guests of a node', () => {
     const commands = await startQmp(machine, 'web.lab.test', RUNS);
     machine.put(`${KVM_DIR}/pid/web.lab.test`, '4711\n');
     machine.put('/proc/4711/stat', '4711 (qemu-system-x86) T 1 4710\n');
-    assert.deepEqual((await reportGuests(machine.env)).guests, []);
+    assert.deepEqual((await reportLocalGuestProcesses(machine.env)).guests, []);
     assert.deepEqual(commands, []);
   });
 
@@ -68,7 +68,7 @@ describe('the report of the guests of a node', () => {
     for (const file of ['web.lab.test.shutdown', 'db.lab.test.monitor']) {
       machine.put(`${KVM_DIR}/ctrl/${file}`, '');
     }
-    assert.deepEqual(await reportGuests(machine.env), {
+    assert.deepEqual(await reportLocalGuestProcesses(machine.env), {
       guests: [],
       userDown: ['web.lab.test'],
       poweredOff: [],
@@ -82,7 +82,7 @@ describe('the report of the guests of a node', () => {
       machine.put(`${KVM_DIR}/conf/${name}.runtime`, JSON.stringify([['kvm', option], [], {}]));
       machine.put(`/var/log/ganeti/kvm/${name}.log`, '');
     }
-    const { poweredOff, exitsAtReboot } = await reportGuests(machine.env);
+    const { poweredOff, exitsAtReboot } = await reportLocalGuestProcesses(machine.env);
     assert.deepEqual([poweredOff.toSorted(), exitsAtReboot], [['db', 'web'], ['web']]);
   });
 
@@ -102,7 +102,7 @@ describe('the report of the guests of a node', () => {
         { minor: 4, metaVolume: '../etc/passwd' },
       ],
     });
-    return { ...(await answerGuestsRequest({ ...machine.env, run, vars })), commands };
+    return { ...(await handleGuestsHookRequest({ ...machine.env, run, vars })), commands };
   }
 
   const DRBDMETA = 'drbdmeta --force 3 v08 /dev/xenvg/a.disk0_meta flex-external';
@@ -174,7 +174,7 @@ describe('the report of the guests of a node', () => {
       socket.write(`${formatQmp({ event: 'MIGRATION', data: { status: 'active' } })}no JSON\n`);
       RUNS(command, socket);
     });
-    assert.deepEqual((await reportGuests(machine.env)).guests, [RUNNING]);
+    assert.deepEqual((await reportLocalGuestProcesses(machine.env)).guests, [RUNNING]);
   });
 
   it('joins an answer that arrives in pieces', async () => {
@@ -185,7 +185,7 @@ describe('the report of the guests of a node', () => {
       socket.write(answer.slice(0, 20));
       setTimeout(() => socket.write(answer.slice(20)), 20);
     });
-    assert.deepEqual((await reportGuests(machine.env)).guests, [RUNNING]);
+    assert.deepEqual((await reportLocalGuestProcesses(machine.env)).guests, [RUNNING]);
   });
 });
 
@@ -200,7 +200,7 @@ describe('the order to wake a guest', () => {
         socket.write(answerQmp(command, now));
       });
       const vars = encodeHookRequestAsEnv({ kind: 'wake-guest', instance: 'web.lab.test' });
-      assert.deepEqual(await answerGuestsRequest({ ...machine.env, vars }), { isRunning: isWoken });
+      assert.deepEqual(await handleGuestsHookRequest({ ...machine.env, vars }), { isRunning: isWoken });
     });
   }
 });
@@ -238,7 +238,7 @@ describe('a QEMU is left out, and the others are reported, if it', () => {
       const machine = scopedMachine();
       await startQmp(machine, 'bad.lab.test', script);
       await startQmp(machine, 'web.lab.test', RUNS);
-      assert.deepEqual((await reportGuests(withShortWaits(machine.env))).guests, [RUNNING]);
+      assert.deepEqual((await reportLocalGuestProcesses(withShortWaits(machine.env))).guests, [RUNNING]);
     });
   }
 
@@ -246,7 +246,7 @@ describe('a QEMU is left out, and the others are reported, if it', () => {
     const machine = scopedMachine();
     machine.put(`${KVM_DIR}/ctrl/bad.lab.test.qmp`, '');
     await startQmp(machine, 'web.lab.test', RUNS);
-    assert.deepEqual((await reportGuests(machine.env)).guests, [RUNNING]);
+    assert.deepEqual((await reportLocalGuestProcesses(machine.env)).guests, [RUNNING]);
   });
 });
 
@@ -263,7 +263,7 @@ describe('the hook gives up on a QEMU that', () => {
       };
       flood();
     });
-    assert.deepEqual((await reportGuests(machine.env)).guests, []);
+    assert.deepEqual((await reportLocalGuestProcesses(machine.env)).guests, []);
     assert.ok(sent < 4 * 1024 * 1024, `${sent} bytes were taken`);
   });
 
@@ -279,7 +279,7 @@ describe('the hook gives up on a QEMU that', () => {
       socket.on('close', () => clearInterval(timer));
     });
     const env = { ...machine.env, clock: { ...machine.env.clock, monotonic: () => nowMs } };
-    assert.deepEqual((await reportGuests(env)).guests, []);
+    assert.deepEqual((await reportLocalGuestProcesses(env)).guests, []);
     assert.ok(nowMs < 10_000, `it waited for ${nowMs} ms`);
   });
 });
@@ -297,7 +297,7 @@ describe('the transfers to dead nodes', () => {
         return outcome;
       },
     };
-    return { closed: await answerGuestsRequest(env), commands };
+    return { closed: await handleGuestsHookRequest(env), commands };
   }
 
   it('are closed by address and port', async () => {

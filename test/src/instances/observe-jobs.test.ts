@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { writeLastSeen } from '../../../src/instances/last-seen.ts';
-import type { ObserveRequest } from '../../../src/instances/observe.ts';
+import { writeGuestLastSeenTimes } from '../../../src/instances/last-seen.ts';
+import type { ObserveInstancesRequest } from '../../../src/instances/observe.ts';
 import {
   BYSTANDER,
   FENCED,
@@ -29,7 +29,10 @@ async function withoutGuest(): Promise<ScriptedCluster> {
   return cluster;
 }
 
-async function observeKind(cluster: ScriptedCluster, request: Partial<ObserveRequest> = {}): Promise<string> {
+async function observeKind(
+  cluster: ScriptedCluster,
+  request: Partial<ObserveInstancesRequest> = {},
+): Promise<string> {
   return (await cluster.observeWeb(request)).state.kind;
 }
 
@@ -197,7 +200,7 @@ it('once a guest was seen at home, its failed migration matters only if it would
   for (const name of ['db', 'web']) cluster.addJob({ ...MIGRATION, instance_name: name }, 'error');
   assert.deepEqual(await listAtRisk(), ['db']);
 
-  await cluster.withSnapshot(({ lastSeen = new Map() }, env) => writeLastSeen(env, lastSeen));
+  await cluster.withSnapshot(({ lastSeen = new Map() }, env) => writeGuestLastSeenTimes(env, lastSeen));
   cluster.sim.command('kill-guest web');
   assert.equal(await observeKind(cluster), 'down');
 

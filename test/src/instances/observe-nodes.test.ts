@@ -3,9 +3,13 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { MAX_FENCING_TO_OFFLINE_MS } from '../../../src/cluster/rules/dead.ts';
-import { EMPTY_DRBD_CIB_STATE } from '../../../src/drbd/rules/ahead-records.ts';
+import { EMPTY_DRBD_CIB_STATE } from '../../../src/drbd/rules/newer-data-records.ts';
 import type { NodeGuestsReport } from '../../../src/instances/facts.ts';
-import { type Membership, observeInstances, toMembership } from '../../../src/instances/observe.ts';
+import {
+  observeInstances,
+  type PacemakerMembership,
+  toPacemakerMembership,
+} from '../../../src/instances/observe.ts';
 import type { NodeReachability } from '../../../src/instances/task.ts';
 import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
@@ -23,7 +27,7 @@ import {
   submittedBy,
 } from './scripted-cluster.ts';
 
-const NO_PACEMAKER = toMembership(undefined, []);
+const NO_PACEMAKER = toPacemakerMembership(undefined, []);
 const EVIDENCE_LOST = 'ocf:node-offline:evidence:lost';
 const POLLED: NodeReachability = { noReply: new Map(), returned: new Set() };
 const SILENT = { kind: 'no-reply', message: 'instance_list: no luck' } as const;
@@ -32,7 +36,7 @@ const LEFT = 'left clean-stop';
 
 async function askH3(
   cluster: ScriptedCluster,
-  given: StateText | Membership,
+  given: StateText | PacemakerMembership,
   reachability?: NodeReachability,
 ): Promise<NodeGuestsReport> {
   const membership = typeof given === 'string' ? membershipWith({ h3: given }) : given;
@@ -51,7 +55,7 @@ it('only fencing proves a death if Pacemaker may fence, or in observe mode', () 
     [undefined, [OBSERVE_ONLY_TAG], false],
   ] as const;
   for (const [index, [cluster, tags, expected]] of cases.entries()) {
-    assert.equal(toMembership(cluster, tags).needsFencingProof, expected, `case ${index}`);
+    assert.equal(toPacemakerMembership(cluster, tags).needsFencingProof, expected, `case ${index}`);
   }
 });
 
@@ -173,7 +177,7 @@ it('the daemon does not wait for a lost or silent node, unless that node may ans
     ['member online', { ...POLLED, noReply: new Map([['h3', SILENT]]) }, 'no-reply'],
     [observing(LOST), POLLED, 'answered'],
     [observing(FENCED), POLLED, 'dead'],
-    [toMembership(clusterOf([]), [OBSERVE_ONLY_TAG]), POLLED, 'answered'],
+    [toPacemakerMembership(clusterOf([]), [OBSERVE_ONLY_TAG]), POLLED, 'answered'],
   ] as const;
   for (const [index, [state, reachability, expected]] of cases.entries()) {
     assert.equal((await askH3(cluster, state, reachability)).kind, expected, `case ${index}`);
@@ -200,7 +204,7 @@ it('an offline member that rejects the master may serve another one, unless unch
   await cluster.sim.pass(5);
   cluster.sim.command('kill-daemon h3 confd', 'miss-new-certificates h3');
   const changedMs = (await cluster.observe()).cluster.nodes.at(-1)?.changedMs ?? 0;
-  const mayServe = async (membership: Membership) =>
+  const mayServe = async (membership: PacemakerMembership) =>
     'servesOtherMaster' in (await askH3(cluster, membership));
 
   assert.equal(await mayServe(withFencingAt(changedMs - MAX_FENCING_TO_OFFLINE_MS)), true);
@@ -212,7 +216,7 @@ it('an offline member that rejects the master may serve another one, unless unch
 });
 
 /** Returns a membership in which each node has returned after a fencing. */
-function withFencingAt(completedMs: number): Membership {
+function withFencingAt(completedMs: number): PacemakerMembership {
   const membership = membershipWith();
   const request = { id: '1', target: 'h3', action: 'off', origin: 'h1', client: 'pacemaker-controld' };
   const fencings = [{ ...request, status: 'success', completedMs }] as const;

@@ -3,14 +3,17 @@
 import assert from 'node:assert/strict';
 import { withLuxi } from '../../../src/ganeti/luxi.ts';
 import type { ObservedInstance } from '../../../src/instances/facts.ts';
-import { type ObserveRequest, observeInstances } from '../../../src/instances/observe.ts';
+import { type ObserveInstancesRequest, observeInstances } from '../../../src/instances/observe.ts';
 import { fails } from '../../luxi-cluster/queue.ts';
 import type { World } from '../../programs/world.ts';
 import { stateOf as nodeStateOf } from '../cluster/rules/small-snapshot.ts';
 import { mortal } from '../repair/on-master.ts';
 import { beforeListing, H2, H3, membershipOf, refuse, WEB, withInstance } from './on-cluster.ts';
 
-async function observe(world: World, given: Partial<ObserveRequest> = {}): Promise<ObservedInstance> {
+async function observe(
+  world: World,
+  given: Partial<ObserveInstancesRequest> = {},
+): Promise<ObservedInstance> {
   const { env } = mortal(world.root);
   const options = { connectMs: 2_000, requestMs: 5_000 };
   const request = { env, membership: membershipOf(), ...given };
@@ -19,7 +22,7 @@ async function observe(world: World, given: Partial<ObserveRequest> = {}): Promi
   return done.value.instances.get(WEB.name) ?? assert.fail('web was not observed');
 }
 
-async function stateOf(world: World, given: Partial<ObserveRequest> = {}): Promise<string> {
+async function stateOf(world: World, given: Partial<ObserveInstancesRequest> = {}): Promise<string> {
   return (await observe(world, given)).state.kind;
 }
 

@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 import type { NodeStateName } from '../../../src/cluster/rules/node-state.ts';
-import type { Membership } from '../../../src/instances/observe.ts';
+import type { PacemakerMembership } from '../../../src/instances/observe.ts';
 import type { Qemu } from '../../luxi-cluster/cluster.ts';
 import type { InstanceDescription } from '../../luxi-cluster/description.ts';
 import type { ClusterOnWorld } from '../../luxi-cluster/on-world.ts';
@@ -33,7 +33,7 @@ export function withInstance(
 }
 
 /** What Pacemaker says, with fencing. A node that is not named is a member. */
-export function membershipOf(given: Readonly<Record<string, NodeStateName>> = {}): Membership {
+export function membershipOf(given: Readonly<Record<string, NodeStateName>> = {}): PacemakerMembership {
   const states = [H1, H2, H3].map(
     (node) => [node, stateOf(node, `${given[node] ?? 'member'} online`)] as const,
   );

@@ -10,10 +10,10 @@ import type { NodeQueryContext } from '../../../src/instances/ask-nodes.ts';
 import type { ObservedInstance } from '../../../src/instances/facts.ts';
 import {
   type InstancesSnapshot,
-  type Membership,
-  type ObserveRequest,
+  type ObserveInstancesRequest,
   observeInstances,
-  toMembership,
+  type PacemakerMembership,
+  toPacemakerMembership,
 } from '../../../src/instances/observe.ts';
 import { summarizeOpcode } from '../../simulator/ganeti/queue.ts';
 import { SCENARIO_START_MS } from '../../simulator/world/process.ts';
@@ -53,9 +53,9 @@ export function submittedBy(source: string, text = ''): object {
 export function membershipWith(
   given: Readonly<Record<string, StateText>> = {},
   tags: readonly string[] = [],
-): Membership {
+): PacemakerMembership {
   const states = ['h1', 'h2', 'h3'].map((node) => stateOf(node, given[node] ?? 'member online'));
-  return toMembership(clusterOf(states), tags);
+  return toPacemakerMembership(clusterOf(states), tags);
 }
 
 /** Starts three nodes without a domain. The default instances are `BYSTANDER` and `SHARED`. */
@@ -230,7 +230,7 @@ export class ScriptedCluster {
   /** Takes a snapshot of the instances, and runs code with it in the same process. */
   withSnapshot<T>(
     code: (snapshot: InstancesSnapshot, env: Env, call: LuxiCall) => T | Promise<T>,
-    request: Partial<ObserveRequest> = {},
+    request: Partial<ObserveInstancesRequest> = {},
   ): Promise<T> {
     return this.run(async (env, call) => {
       const snapshot = await observeInstances(call, { env, membership: membershipWith(), ...request });
@@ -246,11 +246,11 @@ export class ScriptedCluster {
     });
   }
 
-  observe(request: Partial<ObserveRequest> = {}): Promise<InstancesSnapshot> {
+  observe(request: Partial<ObserveInstancesRequest> = {}): Promise<InstancesSnapshot> {
     return this.withSnapshot((snapshot) => snapshot, request);
   }
 
-  async observeWeb(request: Partial<ObserveRequest> = {}): Promise<ObservedInstance> {
+  async observeWeb(request: Partial<ObserveInstancesRequest> = {}): Promise<ObservedInstance> {
     const { instances } = await this.observe(request);
     return instances.get('web') ?? assert.fail('web was not observed');
   }

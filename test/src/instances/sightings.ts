@@ -1,7 +1,7 @@
 // Builds what is known about one instance, for the tests of the rules.
 
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
-import type { Guest, GuestActivity, NodeGuestsReport } from '../../../src/instances/facts.ts';
+import type { Guest, GuestProcessState, NodeGuestsReport } from '../../../src/instances/facts.ts';
 import type { InstanceStateFacts } from '../../../src/instances/rules/state.ts';
 
 export const ACTIVITIES = [
@@ -13,10 +13,10 @@ export const ACTIVITIES = [
   'postcopy',
   'listed',
   'unknown',
-] as const satisfies readonly GuestActivity[];
+] as const satisfies readonly GuestProcessState[];
 
 /** What one node says: the activity of its process, or why it names none. */
-export type Said = GuestActivity | 'nothing' | 'dead' | 'no-reply';
+export type Said = GuestProcessState | 'nothing' | 'dead' | 'no-reply';
 
 const NODES = ['a', 'b', 'c'] as const;
 

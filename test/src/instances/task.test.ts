@@ -6,7 +6,7 @@ import { setImmediate as settle } from 'node:timers/promises';
 import { TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { readInstancePlacementConfig } from '../../../src/ganeti/guest-config.ts';
-import { askNode } from '../../../src/instances/ask-nodes.ts';
+import { askNodeForGuestsAndMirrors } from '../../../src/instances/ask-nodes.ts';
 import { InstancePollTask } from '../../../src/instances/task.ts';
 import { isAnswering, makeCluster } from '../../luxi-cluster/cluster.ts';
 import { formatConfigData } from '../../luxi-cluster/config-data.ts';
@@ -61,7 +61,7 @@ async function watching(description = CLUSTER) {
   const config = read.value;
   const access = { env, config };
   const asked = [...config.nodes].map(
-    async ([name, node]) => [name, await askNode(access, node, 'inspect')] as const,
+    async ([name, node]) => [name, await askNodeForGuestsAndMirrors(access, node, 'inspect')] as const,
   );
   const watch = new InstancePollTask(env);
   const runner = new TaskRunner(env, [watch]);
@@ -143,7 +143,7 @@ describe('the watch over the instances', () => {
   it('notices the end of a fault that only a pass has seen', async () => {
     const { tick, watch, cluster, access, h1 } = await watchingQuietly();
     cluster.instance('web').isMirrorCut = true;
-    const answers = new Map([['h1', await askNode(access, h1, 'inspect')]]);
+    const answers = new Map([['h1', await askNodeForGuestsAndMirrors(access, h1, 'inspect')]]);
     watch.follow({ kind: 'ok', value: { instancesSnapshot: { access, answers } } });
     cluster.instance('web').isMirrorCut = false;
     await tick(10);

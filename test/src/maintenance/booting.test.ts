@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { awaitBoot, type BootState } from '../../../src/maintenance/booting.ts';
+import { type BootState, pollBootingNodeUntilReady } from '../../../src/maintenance/booting.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const { env: realEnv } = scopedMachine();
@@ -25,7 +25,7 @@ async function wait(system: (at: number) => string | undefined, readiness: (at: 
     },
   };
   const io = { print: (text: string) => printed.push(text) };
-  await awaitBoot(
+  await pollBootingNodeUntilReady(
     { env, io },
     { ssconf: { sshPorts: new Map(), primaryIps: new Map() }, node: 'h3', first: readiness(0) },
     async () => readiness(seconds),

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { observeCluster } from '../../../src/cluster/observe.ts';
-import { watchDrbd } from '../../../src/drbd/monitor.ts';
+import { monitorLocalDrbdDevices } from '../../../src/drbd/monitor.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { type ClusterStatus, observeStatus } from '../../../src/health/observe.ts';
@@ -11,13 +11,13 @@ import {
   beginDeadNodeRecovery,
   describeFailedMasterStarts,
   describeUnusableDrbdCopies,
+  exemptNodesFromMarkOfflineLimit,
   forceQuorumOnLoneNode,
-  liftOfflineLimit,
   mayConfirmNodesOff,
   NOTHING_CHANGED_MESSAGE,
   type RecoverCommandContext,
 } from '../../../src/maintenance/recover.ts';
-import { readOverrides, writePause } from '../../../src/permissions/stored-overrides.ts';
+import { readAdminOverrides, writePause } from '../../../src/permissions/stored-overrides.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 
 type Description = Parameters<typeof idleCluster>[0];
@@ -266,7 +266,7 @@ describe('the warning about surviving copies', () => {
 
   it('says that an outdated copy loses writes', async () => {
     const cluster = await after([], { instances: [DB], stonith_enabled: true });
-    for (const host of ['h2', 'h3']) await cluster.on(host, watchDrbd);
+    for (const host of ['h2', 'h3']) await cluster.on(host, monitorLocalDrbdDevices);
     cluster.command('cut-mirrors h2');
     await cluster.pass(40);
     cluster.command('power-off h3');
@@ -276,7 +276,7 @@ describe('the warning about surviving copies', () => {
 
   it('says since when a doubtful copy may lack writes', async () => {
     const cluster = await after([], { instances: [DB] });
-    await cluster.on('h2', watchDrbd);
+    await cluster.on('h2', monitorLocalDrbdDevices);
     cluster.command('power-off h3');
     await cluster.pass(30);
     assert.match(await warn(cluster), /If h3.lab.test has been off since then, nothing is missing/);
@@ -292,10 +292,10 @@ describe('lifting the offline limit', () => {
   async function lift(cluster: IdleCluster, invocation: Invocation = {}, isDryRun = false) {
     const ran = await run(
       cluster,
-      (recovery, status) => liftOfflineLimit(recovery, status, isDryRun),
+      (recovery, status) => exemptNodesFromMarkOfflineLimit(recovery, status, isDryRun),
       invocation,
     );
-    const overrides = await cluster.on('h1', readOverrides);
+    const overrides = await cluster.on('h1', readAdminOverrides);
     return { ...ran, lifted: overrides.value?.liftedLimits.map(({ node }) => node) };
   }
 

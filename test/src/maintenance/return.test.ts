@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { type FailbackInstance, planInstanceFailbacks } from '../../../src/maintenance/rules/failback.ts';
 import {
   KEEP_VOLUMES_TAG,
-  listTagsSinceLeavingNode,
+  listTagsObsoleteOnReturnToNode,
   planFormerNodeTags,
 } from '../../../src/state/former-node-tags.ts';
 
@@ -73,6 +73,6 @@ describe('a mirrored instance that a failure took away', () => {
 
 it('an instance that has returned to its first node does not return to the nodes of later failures', () => {
   const tags = [FROM, ...planFormerNodeTags([FROM], 'h1').set];
-  assert.deepEqual(listTagsSinceLeavingNode(tags, 'h1'), ['ocf:repair:from:2:h1']);
-  assert.deepEqual(listTagsSinceLeavingNode(tags, 'h3'), tags);
+  assert.deepEqual(listTagsObsoleteOnReturnToNode(tags, 'h1'), ['ocf:repair:from:2:h1']);
+  assert.deepEqual(listTagsObsoleteOnReturnToNode(tags, 'h3'), tags);
 });

@@ -6,20 +6,20 @@ import { observeClusterForCli } from '../../../src/cluster/observe.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
 import type { Env } from '../../../src/env/env.ts';
 import {
-  MASTER_TAKEOVER_FILE,
-  NO_VOTING_FILE,
+  LAST_MASTER_FAILOVER_FILE,
+  NO_VOTING_SHELL_FRAGMENT_FILE,
   OWN_NODE_MARKED_OFFLINE_FILE,
 } from '../../../src/env/paths.ts';
 import { readFileOrEmpty } from '../../../src/env/process.ts';
 import {
   handleFailedNodesAsNewMaster,
-  makeOutdatedNodesVoteForSelf,
+  makeOutdatedNodesVoteForThisNode,
   takeMasterRole,
 } from '../../../src/master/failover.ts';
 import { startDeadline } from '../../../src/ocf/deadline.ts';
 import { SUCCESS } from '../../../src/ocf/result.ts';
 import { SHUTTING_DOWN_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
-import { setNodeAttribute } from '../../../src/permissions/records.ts';
+import { setLocalNodeAttribute } from '../../../src/permissions/records.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
 import { isVotingDisabled, markConfigOutdated } from '../../../src/state/run-state.ts';
@@ -56,7 +56,7 @@ describe('a claim of votes', () => {
     const request = { do: 'claim-votes', nodes: ['h3', 'h1'], me: 'h2', ssconf, situation } as const;
     assert.ok(cluster.host('h1').addresses.has(ssconf.masterIp));
     const result = await cluster.on('h2', (env) =>
-      makeOutdatedNodesVoteForSelf(
+      makeOutdatedNodesVoteForThisNode(
         withoutProcedure(withoutDns(withLog(env, log)), failingProcedure),
         request,
       ),
@@ -119,7 +119,7 @@ function take(
   cluster.world.programs.delete('ganeti-maintd');
   return cluster.on('h2', async (env) => {
     markConfigOutdated(env, 999);
-    env.files.write(NO_VOTING_FILE, '');
+    env.files.write(NO_VOTING_SHELL_FRAGMENT_FILE, '');
     const request = {
       do: 'take-master-role',
       me: 'h2',
@@ -151,7 +151,7 @@ function take(
       waitedMs: env.clock.now() - failover.endMs,
       isKnownOffline: readFileOrEmpty(env, OWN_NODE_MARKED_OFFLINE_FILE) !== '',
       isVotingDisabled: isVotingDisabled(env),
-      record: readFileOrEmpty(env, MASTER_TAKEOVER_FILE),
+      record: readFileOrEmpty(env, LAST_MASTER_FAILOVER_FILE),
       events: openEventLog(env, 'test')
         .recent('master-taken', 60_000)
         .map(({ from, to, text }) => [from, to, text]),
@@ -226,7 +226,7 @@ describe('before the failover, the old master', () => {
 
   it('is asked to stop if it goes down, and a failure is logged', async () => {
     const cluster = await clusterAfter('stop-daemon h1 noded');
-    await cluster.on('h1', (env) => setNodeAttribute(env, SHUTTING_DOWN_ATTRIBUTE, '1'));
+    await cluster.on('h1', (env) => setLocalNodeAttribute(env, SHUTTING_DOWN_ATTRIBUTE, '1'));
     assert.match(
       (await take(cluster, REFUSED)).log,
       /h1 goes down, and its master daemons did not stop in time/,
@@ -254,7 +254,7 @@ describe('the pass during the failover', () => {
     const cluster = await clusterAfter();
     const seen: string[] = [];
     const start = async (env: Env) => {
-      seen.push(readFileOrEmpty(env, MASTER_TAKEOVER_FILE) + cluster.effects('luxid').join());
+      seen.push(readFileOrEmpty(env, LAST_MASTER_FAILOVER_FILE) + cluster.effects('luxid').join());
       return printed('');
     };
     await take(cluster, { programs: { 'ganeti-maintd': start } });

@@ -5,13 +5,13 @@ import { describe, it } from 'node:test';
 import { observeClusterForCli } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { MASTER_STARTING_FILE, OWN_NODE_MARKED_OFFLINE_FILE } from '../../../src/env/paths.ts';
+import { MASTER_STARTING_MARKER_FILE, OWN_NODE_MARKED_OFFLINE_FILE } from '../../../src/env/paths.ts';
 import { formatProcessIdentity, readFileOrEmpty } from '../../../src/env/process.ts';
 import { KVM_DIR } from '../../../src/ganeti/qmp.ts';
 import {
-  followWorkingMaster,
-  publishYieldedToMaster,
-  publishYieldedToMasterInProbe,
+  followPacemakersMaster,
+  updateYieldedAttributeInProbe,
+  updateYieldedToMasterAttribute,
 } from '../../../src/master/follow.ts';
 import type { FollowMasterTrigger } from '../../../src/master/rules/follow.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
@@ -41,7 +41,7 @@ async function follow(
   const log: string[] = [];
   return await cluster.on('h2', async (env) => {
     const self = { me: 'h2', ssconf: ssconfOf(env) };
-    const hasFollowed = await followWorkingMaster(withLog(wrap(env), log), self, occasion);
+    const hasFollowed = await followPacemakersMaster(withLog(wrap(env), log), self, occasion);
     const state = [hasFollowed, ssconfOf(env).masterNode, cluster.ganeti.daemonState('h2', 'luxid')];
     return {
       state,
@@ -105,7 +105,8 @@ describe('a replaced master', () => {
 
   const races: Record<string, (env: Env) => unknown> = {
     'the role has started here': markMasterStarted,
-    'the role is starting here': (env) => env.files.write(MASTER_STARTING_FILE, formatProcessIdentity(env)),
+    'the role is starting here': (env) =>
+      env.files.write(MASTER_STARTING_MARKER_FILE, formatProcessIdentity(env)),
     'it has learned of another master': (env) =>
       env.files.write('/var/lib/ganeti/ssconf_master_node', 'h3\n'),
   };
@@ -133,7 +134,7 @@ it('an offline node that was not master changes only the name, and only once', a
 it('the holder of the role does not ask itself whether to follow', async () => {
   const cluster = await idleCluster({ domain: '', master: 'h2' });
   const hasFollowed = await cluster.on('h1', (env) =>
-    followWorkingMaster(env, { me: 'h1', ssconf: ssconfOf(env) }, 'claim'),
+    followPacemakersMaster(env, { me: 'h1', ssconf: ssconfOf(env) }, 'claim'),
   );
   assert.deepEqual([hasFollowed, cluster.effects('noded')], [false, []]);
 });
@@ -153,7 +154,11 @@ describe('the declaration that a node has given way', () => {
 
   function publish(cluster: IdleCluster, me = 'h2'): Promise<string | undefined> {
     return cluster.on(me, async (env) => {
-      await publishYieldedToMaster(withoutDns(env), { me, ssconf: ssconfOf(env) }, await readOwnNode(env));
+      await updateYieldedToMasterAttribute(
+        withoutDns(env),
+        { me, ssconf: ssconfOf(env) },
+        await readOwnNode(env),
+      );
       return await readDeclaration(env);
     });
   }
@@ -209,7 +214,7 @@ describe('the declaration that a node has given way', () => {
     const cluster = await forked();
     cluster.command('remove-ssconf h3 master_node');
     for (const [host, expected] of Object.entries({ h1: undefined, h2: 'h4', h3: undefined })) {
-      await cluster.on(host, (env) => publishYieldedToMasterInProbe(contextOf(env)));
+      await cluster.on(host, (env) => updateYieldedAttributeInProbe(contextOf(env)));
       assert.equal(await cluster.on(host, readDeclaration), expected);
     }
   });

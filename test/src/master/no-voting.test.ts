@@ -7,11 +7,11 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import type { NodeStateName } from '../../../src/cluster/rules/node-state.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
 import {
-  MASTER_STARTED_FILE,
-  MASTER_STARTING_FILE,
+  MASTER_STARTED_MARKER_FILE,
+  MASTER_STARTING_MARKER_FILE,
   MASTER_STEPPED_DOWN_FILE,
   NO_VOTING_ENV_FILE,
-  NO_VOTING_FILE,
+  NO_VOTING_SHELL_FRAGMENT_FILE,
 } from '../../../src/env/paths.ts';
 import { formatProcessIdentity } from '../../../src/env/process.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
@@ -20,8 +20,8 @@ import {
   GANETI_DEFAULTS_BLOCK,
   GANETI_DEFAULTS_FILE,
 } from '../../../src/master/defaults.ts';
-import { enableNoVoting, endNoVoting, reconcileNoVoting } from '../../../src/master/no-voting.ts';
-import { isVotingDisabled, restoreVoting } from '../../../src/state/run-state.ts';
+import { disableNoVotingMode, enableNoVoting, updateNoVotingMode } from '../../../src/master/no-voting.ts';
+import { isVotingDisabled, restoreGanetiMasterVoting } from '../../../src/state/run-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../cluster/rules/offline-node.ts';
 import { joinAnswer, snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
@@ -71,7 +71,7 @@ describe('the vote of luxid and wconfd', () => {
 
   it('takes place again if one file below /run is missing, as after a reboot', async () => {
     await enableNoVoting(machine.env);
-    machine.env.files.remove(NO_VOTING_FILE);
+    machine.env.files.remove(NO_VOTING_SHELL_FRAGMENT_FILE);
     assert.equal(isVotingDisabled(machine.env), false);
     assert.equal(argumentsOf('LUXID'), '[-d ]');
     assert.equal(argumentsOf('WCONFD'), '[ ]');
@@ -83,7 +83,7 @@ describe('the vote of luxid and wconfd', () => {
     await enableNoVoting(machine.env);
     process.umask(umask);
     assert.equal(statSync(machine.root + GANETI_DEFAULTS_FILE).mode & 0o777, 0o664);
-    assert.deepEqual(restoreVoting(machine.env), { kind: 'done' });
+    assert.deepEqual(restoreGanetiMasterVoting(machine.env), { kind: 'done' });
     assert.equal(argumentsOf('LUXID'), '[-d ]');
     assert.equal(machine.read(GANETI_DEFAULTS_FILE), OWN + GANETI_DEFAULTS_BLOCK);
     assert.equal(statSync(machine.root + GANETI_DEFAULTS_FILE).mode & 0o777, 0o664);
@@ -116,10 +116,10 @@ describe('the vote of luxid and wconfd', () => {
   it('is skipped without writing the files again if they already exist', async () => {
     await enableNoVoting(machine.env);
     const before = statSync(machine.root + GANETI_DEFAULTS_FILE);
-    const marker = statSync(machine.root + NO_VOTING_FILE);
+    const marker = statSync(machine.root + NO_VOTING_SHELL_FRAGMENT_FILE);
     await enableNoVoting(machine.env);
     assert.equal(statSync(machine.root + GANETI_DEFAULTS_FILE).ino, before.ino);
-    assert.equal(statSync(machine.root + NO_VOTING_FILE).ino, marker.ino);
+    assert.equal(statSync(machine.root + NO_VOTING_SHELL_FRAGMENT_FILE).ino, marker.ino);
   });
 
   it('is not skipped if the defaults file is a symbolic link', async () => {
@@ -166,14 +166,14 @@ describe('the vote of luxid and wconfd', () => {
       const before = machine.calls();
       await enableNoVoting(machine.env);
       assert.deepEqual(machine.calls(), before);
-      restoreVoting(machine.env);
+      restoreGanetiMasterVoting(machine.env);
       assert.equal((await enableNoVoting(machine.env)).kind, 'done');
       assert.equal(reloads(), 1);
     });
 
     it('is skipped even if an earlier call ended before its daemon-reload', async () => {
       await enableNoVoting(machine.env);
-      machine.env.files.remove(NO_VOTING_FILE);
+      machine.env.files.remove(NO_VOTING_SHELL_FRAGMENT_FILE);
       rmSync(`${machine.root}/known`, { recursive: true });
       assert.equal((await enableNoVoting(machine.env)).kind, 'done');
       assert.equal(reloads(), 2);
@@ -245,7 +245,7 @@ describe('no-voting, after a pass on the master', () => {
   let machine: Machine;
   beforeEach(() => {
     machine = makeMachine();
-    machine.put(MASTER_STARTED_FILE, '1\n');
+    machine.put(MASTER_STARTED_MARKER_FILE, '1\n');
   });
   afterEach(() => machine.close());
 
@@ -253,7 +253,7 @@ describe('no-voting, after a pass on the master', () => {
   const TWO = ssconfOf(DEAD);
 
   async function keep(cluster: ClusterSnapshot | undefined, ssconf = TWO): Promise<boolean> {
-    assert.deepEqual(await reconcileNoVoting(machine.env, ssconf, cluster), []);
+    assert.deepEqual(await updateNoVotingMode(machine.env, ssconf, cluster), []);
     return isVotingDisabled(machine.env);
   }
 
@@ -296,7 +296,7 @@ describe('no-voting, after a pass on the master', () => {
     machine.put(MASTER_STEPPED_DOWN_FILE, '1\n');
     assert.equal(await keep(DEAD), false);
     machine.env.files.remove(MASTER_STEPPED_DOWN_FILE);
-    machine.env.files.remove(MASTER_STARTED_FILE);
+    machine.env.files.remove(MASTER_STARTED_MARKER_FILE);
     assert.equal(await keep(DEAD), false);
   });
 
@@ -307,22 +307,22 @@ describe('no-voting, after a pass on the master', () => {
       files: {
         ...files,
         write: (path: string, text: string, mode?: number) => {
-          files.remove(MASTER_STARTED_FILE);
+          files.remove(MASTER_STARTED_MARKER_FILE);
           return files.write(path, text, mode);
         },
       },
     };
-    await reconcileNoVoting(env, TWO, DEAD);
+    await updateNoVotingMode(env, TWO, DEAD);
     assert.equal(isVotingDisabled(machine.env), false);
   });
 
   it('is not ended while a start of the master role is under way', async () => {
     await enableNoVoting(machine.env);
-    machine.put(MASTER_STARTING_FILE, formatProcessIdentity(machine.env));
-    endNoVoting(machine.env, 'this node is not master');
+    machine.put(MASTER_STARTING_MARKER_FILE, formatProcessIdentity(machine.env));
+    disableNoVotingMode(machine.env, 'this node is not master');
     assert.equal(isVotingDisabled(machine.env), true);
-    machine.env.files.remove(MASTER_STARTING_FILE);
-    endNoVoting(machine.env, 'this node is not master');
+    machine.env.files.remove(MASTER_STARTING_MARKER_FILE);
+    disableNoVotingMode(machine.env, 'this node is not master');
     assert.equal(isVotingDisabled(machine.env), false);
   });
 

@@ -5,25 +5,25 @@ import { describe, it } from 'node:test';
 import { failure } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
 import {
-  MASTER_STARTED_FILE,
+  MASTER_STARTED_MARKER_FILE,
   MASTER_STEPPED_DOWN_FILE,
   NO_VOTING_ENV_FILE,
-  NO_VOTING_FILE,
+  NO_VOTING_SHELL_FRAGMENT_FILE,
 } from '../../../src/env/paths.ts';
 import { readFileOrEmpty } from '../../../src/env/process.ts';
 import { GANETI_DEFAULTS_FILE } from '../../../src/master/defaults.ts';
 import {
+  disableNoVotingMode,
   enableNoVoting,
-  endNoVoting,
   persistNoVotingOrWarn,
   recheckNoVotingMode,
-  reconcileNoVoting,
+  updateNoVotingMode,
 } from '../../../src/master/no-voting.ts';
 import {
   isVotingDisabled,
   markMasterStarted,
-  restoreVoting,
-  withMasterStartingFile,
+  restoreGanetiMasterVoting,
+  runWhileMarkedAsMasterStarting,
 } from '../../../src/state/run-state.ts';
 import { makeHosts } from '../../simulator/tests/hosts.ts';
 import { contextOf, ssconfOf, withLog, withNetError, withOutput, withoutProgram } from '../cluster/envs.ts';
@@ -88,16 +88,18 @@ describe('under the init script, the vote', () => {
     async (env, changes) => {
       assert.equal((await enableNoVoting(env)).kind, 'done');
       assert.equal((await enableNoVoting(env)).kind, 'done');
-      assert.deepEqual(changes, [GANETI_DEFAULTS_FILE, NO_VOTING_FILE]);
+      assert.deepEqual(changes, [GANETI_DEFAULTS_FILE, NO_VOTING_SHELL_FRAGMENT_FILE]);
       assert.ok(
-        readFileOrEmpty(env, NO_VOTING_FILE).includes(`EXTRA_LUXID_ARGS="$EXTRA_LUXID_ARGS ${SKIP}"`),
+        readFileOrEmpty(env, NO_VOTING_SHELL_FRAGMENT_FILE).includes(
+          `EXTRA_LUXID_ARGS="$EXTRA_LUXID_ARGS ${SKIP}"`,
+        ),
       );
     },
   );
 
   onHost('is not restored while the role starts', async (env) => {
     await enableNoVoting(env);
-    await withMasterStartingFile(env, async () => endNoVoting(env, 'enough nodes'));
+    await runWhileMarkedAsMasterStarting(env, async () => disableNoVotingMode(env, 'enough nodes'));
     assert.equal(isVotingDisabled(env), true);
   });
 
@@ -105,7 +107,7 @@ describe('under the init script, the vote', () => {
     const log: string[] = [];
     await persistNoVotingOrWarn(contextOf(withLog(withFullDisk(env), log)), 'too few nodes');
     await enableNoVoting(env);
-    endNoVoting(
+    disableNoVotingMode(
       withLog({ ...env, files: { ...env.files, remove: () => failure('EIO') } }, log),
       'enough nodes',
     );
@@ -124,7 +126,7 @@ describe('under systemd, the vote', () => {
       'show',
       'show',
       NO_VOTING_ENV_FILE,
-      NO_VOTING_FILE,
+      NO_VOTING_SHELL_FRAGMENT_FILE,
     ]);
   });
 
@@ -137,8 +139,13 @@ describe('under systemd, the vote', () => {
     assert.deepEqual(await listChanges(), []);
     env.files.remove(LUXID_DROP_IN);
     assert.deepEqual(await listChanges(), ['show', 'show', LUXID_DROP_IN]);
-    restoreVoting(env);
-    assert.deepEqual(await listChanges(), ['show', 'show', NO_VOTING_ENV_FILE, NO_VOTING_FILE]);
+    restoreGanetiMasterVoting(env);
+    assert.deepEqual(await listChanges(), [
+      'show',
+      'show',
+      NO_VOTING_ENV_FILE,
+      NO_VOTING_SHELL_FRAGMENT_FILE,
+    ]);
   });
 
   const faults: readonly [string, (env: Env) => Env, RegExp][] = [
@@ -228,7 +235,7 @@ describe('the master of two nodes', () => {
     const cluster = await idleCluster({ hosts: 2, ...description });
     await cluster.on('h1', markMasterStarted);
     await watch(cluster);
-    await cluster.on('h1', restoreVoting);
+    await cluster.on('h1', restoreGanetiMasterVoting);
     cluster.command(...commands);
     await cluster.pass(30);
     return cluster;
@@ -292,24 +299,24 @@ describe('the master of two nodes', () => {
 
   for (const [during, step, isWritten] of [
     ['the poll', '/master_node_name', false],
-    ['the last write', NO_VOTING_FILE, true],
+    ['the last write', NO_VOTING_SHELL_FRAGMENT_FILE, true],
   ] as const) {
     it(`votes if its role is stopped during ${during}`, async () => {
       const cluster = await masterAfter([], { offline: ['h2'] });
       const { onEffect } = cluster.world;
       cluster.world.onEffect = (effect) => {
         onEffect?.(effect);
-        if (effect.text.startsWith(step)) effect.host.disk.remove(MASTER_STARTED_FILE);
+        if (effect.text.startsWith(step)) effect.host.disk.remove(MASTER_STARTED_MARKER_FILE);
       };
       assert.equal((await watch(cluster)).skips, false);
-      assert.equal(cluster.effects('write').includes(NO_VOTING_FILE), isWritten);
+      assert.equal(cluster.effects('write').includes(NO_VOTING_SHELL_FRAGMENT_FILE), isWritten);
     });
   }
 
   it('changes nothing without a snapshot, an answer of Pacemaker or ssconf', async () => {
     const cluster = await masterAfter([]);
     await cluster.on('h1', enableNoVoting);
-    assert.deepEqual(await cluster.on('h1', (env) => reconcileNoVoting(env, ssconfOf(env))), []);
+    assert.deepEqual(await cluster.on('h1', (env) => updateNoVotingMode(env, ssconfOf(env))), []);
     assert.deepEqual(await watch(cluster, (env) => withoutProgram(env, 'crm_mon')), KEEPS_SKIPPING);
     cluster.command('remove-ssconf h1 master_node');
     assert.deepEqual(await watch(cluster), KEEPS_SKIPPING);

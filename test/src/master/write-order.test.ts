@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { failure } from '../../../src/env/attempt.ts';
-import { NO_VOTING_FILE } from '../../../src/env/paths.ts';
+import { NO_VOTING_SHELL_FRAGMENT_FILE } from '../../../src/env/paths.ts';
 import {
   isVotingDisabled,
   markMasterStarted,
@@ -108,7 +108,7 @@ onMachine(
   (machine) => {
     const { env } = machine;
     markMasterStarted(env);
-    machine.put(NO_VOTING_FILE, '');
+    machine.put(NO_VOTING_SHELL_FRAGMENT_FILE, '');
     assert.deepEqual([readMasterRoleRunState(env), isVotingDisabled(env)], ['started', true]);
 
     const fullDisk = { ...env.files, write: () => failure('ENOSPC') };

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
-import { answerRequest, type HttpEndpointData } from '../../../src/monitoring/http.ts';
+import { type HttpEndpointData, handleHttpRequest } from '../../../src/monitoring/http.ts';
 import type { ClusterStatusWithFailures } from '../../../src/monitoring/metric.ts';
 import { renderStatusPage } from '../../../src/monitoring/page.ts';
 import { advise } from '../../../src/problems/remedy.ts';
@@ -13,10 +13,10 @@ import { NOW_MS } from '../repair/small-cluster.ts';
 import { failureOf } from '../report/records.ts';
 import { clusterView, INCIDENT, largeView, lineOf, viewOf } from './views.ts';
 
-type HttpPath = Parameters<typeof answerRequest>[0];
+type HttpPath = Parameters<typeof handleHttpRequest>[0];
 
 function get(path: HttpPath, view: HttpEndpointData = viewOf()): HttpAnswer {
-  return answerRequest(path, view, NOW_MS);
+  return handleHttpRequest(path, view, NOW_MS);
 }
 
 describe('the maintenance daemon answers as ganeti-maintd(8) says:', () => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { answerRequest, type HttpEndpointData } from '../../../src/monitoring/http.ts';
+import { type HttpEndpointData, handleHttpRequest } from '../../../src/monitoring/http.ts';
 import type { ClusterStatusWithFailures } from '../../../src/monitoring/metric.ts';
 import { formatMetrics, METRICS } from '../../../src/monitoring/metrics.ts';
 import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
@@ -48,7 +48,7 @@ function parse(text: string): Readonly<Record<string, number>> {
 
 /** What the daemon answers. */
 function read(shown: HttpEndpointData): Readonly<Record<string, number>> {
-  return parse(answerRequest('/metrics', shown, NOW_MS).body);
+  return parse(handleHttpRequest('/metrics', shown, NOW_MS).body);
 }
 
 /** What `gnt-ha status -o prometheus` prints where no maintenance daemon runs. */
@@ -217,7 +217,7 @@ describe('the metrics of the maintenance daemon', () => {
   });
 
   it('escape the names of clusters and nodes', () => {
-    const { body: text } = answerRequest('/metrics', viewOf({ cluster: 'a"b\\c\nd' }), NOW_MS);
+    const { body: text } = handleHttpRequest('/metrics', viewOf({ cluster: 'a"b\\c\nd' }), NOW_MS);
     assert.ok(text.includes('ganeti_ha_pauses{cluster="a\\"b\\\\c\\nd"} 0\n'), text);
     read(viewOf({ cluster: 'a"b\\c\nd' }));
   });

@@ -9,7 +9,7 @@ import { assessHealth, fingerprintCluster } from '../../../src/health/rules/heal
 import {
   type InstanceHealth,
   isInstanceUnavailable,
-  listInstances,
+  listInstanceHealth,
 } from '../../../src/health/rules/instances.ts';
 import type { HttpEndpointData } from '../../../src/monitoring/http.ts';
 import type { ClusterStatusWithFailures } from '../../../src/monitoring/metric.ts';
@@ -156,7 +156,10 @@ export function afterPass(facts: RepairFacts, incidents: readonly Incident[] = [
     ),
     incidents,
   };
-  return { repairs, instances: listInstances(pass).map((line) => ({ ...line, protection: 'not-checked' })) };
+  return {
+    repairs,
+    instances: listInstanceHealth(pass).map((line) => ({ ...line, protection: 'not-checked' })),
+  };
 }
 
 /** The repair of web1 has failed, the one of web2 runs, and web3 is healthy. */

@@ -5,9 +5,12 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Command, CommandOutcome } from '../../../src/env/env.ts';
 import { addressFamily } from '../../../src/ganeti/addresses.ts';
-import { type CloseConnectionsResult, closeConnections } from '../../../src/ganeti/changes/connections.ts';
 import {
-  blockTraffic,
+  type CloseConnectionsResult,
+  closeNodedConnections,
+} from '../../../src/ganeti/changes/connections.ts';
+import {
+  blockTrafficToDownNodes,
   buildFencedNodesRuleset,
   type FencedNodeAddresses,
 } from '../../../src/nodes/firewall.ts';
@@ -28,7 +31,9 @@ describe('the block of traffic to fenced nodes', () => {
 
   it('is one nft transaction with every address of every node', async () => {
     const h4 = { addresses: ['2001:db8::14'], sshPort: 22 };
-    assert.deepEqual(await blockTraffic(machine.env, situationWith(), [H3, h4]), { kind: 'blocked' });
+    assert.deepEqual(await blockTrafficToDownNodes(machine.env, situationWith(), [H3, h4]), {
+      kind: 'blocked',
+    });
     const ruleset = machine.read('/ruleset') ?? '';
     assert.match(ruleset, /set ip_down \{[^}]*elements = \{ 192\.0\.2\.13, 198\.51\.100\.13 \}/);
     assert.match(ruleset, /set ip6_down \{[^}]*elements = \{ 2001:db8::14 \}/);
@@ -36,16 +41,19 @@ describe('the block of traffic to fenced nodes', () => {
   });
 
   it('also rejects connections to the master IP if the fenced node had it', async () => {
-    assert.deepEqual(await blockTraffic(machine.env, situationWith(), [{ ...H3, masterIp: '192.0.2.100' }]), {
-      kind: 'blocked',
-    });
+    assert.deepEqual(
+      await blockTrafficToDownNodes(machine.env, situationWith(), [{ ...H3, masterIp: '192.0.2.100' }]),
+      {
+        kind: 'blocked',
+      },
+    );
     const ruleset = machine.read('/ruleset') ?? '';
     assert.match(ruleset, /set vacant \{[^}]*elements = \{ 192\.0\.2\.100 \}/);
     assert.match(ruleset, /oifname != "lo" ip daddr @vacant tcp dport 1811 reject/);
   });
 
   it('fails if it would include an address of this host', async () => {
-    const result = await blockTraffic(machine.env, situationWith(), [
+    const result = await blockTrafficToDownNodes(machine.env, situationWith(), [
       { ...H3, addresses: ['192.0.2.13', '127.0.0.1'] },
     ]);
     assert.equal(result.kind, 'failed');
@@ -54,17 +62,20 @@ describe('the block of traffic to fenced nodes', () => {
 
   it('fails without running nft if a node has no valid address', async () => {
     for (const addresses of [[], ['h3.lab.test'], ['0.0.0.0/0']]) {
-      assert.equal((await blockTraffic(machine.env, situationWith(), [{ ...H3, addresses }])).kind, 'failed');
+      assert.equal(
+        (await blockTrafficToDownNodes(machine.env, situationWith(), [{ ...H3, addresses }])).kind,
+        'failed',
+      );
     }
     assert.deepEqual(machine.calls(), []);
   });
 
   it('fails with a remedy if nft is missing, and with the error message if nft fails', async () => {
     machine.program('nft', 'nft-cannot');
-    const refused = await blockTraffic(machine.env, situationWith(), [H3]);
+    const refused = await blockTrafficToDownNodes(machine.env, situationWith(), [H3]);
     assert.ok(refused.kind === 'failed' && refused.reason.includes('Operation not supported'));
     const bare = makeMachine();
-    const missing = await blockTraffic(bare.env, situationWith(), [H3]);
+    const missing = await blockTrafficToDownNodes(bare.env, situationWith(), [H3]);
     assert.ok(missing.kind === 'failed' && formatRemedy(missing.remedy).includes('nftables'));
     bare.close();
   });
@@ -120,7 +131,7 @@ async function closeWith(
     return outcome;
   };
   try {
-    return { result: await closeConnections({ ...machine.env, host, run }, addresses), commands };
+    return { result: await closeNodedConnections({ ...machine.env, host, run }, addresses), commands };
   } finally {
     machine.close();
   }

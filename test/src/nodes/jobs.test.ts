@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
-import { logUnacknowledgedOfflineJobs } from '../../../src/nodes/jobs.ts';
+import { logUnacknowledgedMarkOfflineJobs } from '../../../src/nodes/jobs.ts';
 import { describeJobsSkippedForSlowLuxid, describeLuxidFailure } from '../../../src/nodes/offline.ts';
-import { findOfflineDecisionsWithoutJob } from '../../../src/nodes/rules/jobs.ts';
+import { findMarkOfflineDecisionsWithoutJob } from '../../../src/nodes/rules/jobs.ts';
 import {
   appendEvents,
   type LogEntry,
@@ -47,7 +47,7 @@ for (const [title, nowMs, events, isListed] of [
 ] as const) {
   test(`a decision ${isListed ? 'counts' : 'does not count'} as unacknowledged ${title}`, () => {
     const entries = events.map((event, index): LogEntry => ({ at: index, trigger: 'monitor', ...event }));
-    const nodes = findOfflineDecisionsWithoutJob(entries, nowMs).map(({ node }) => node);
+    const nodes = findMarkOfflineDecisionsWithoutJob(entries, nowMs).map(({ node }) => node);
     assert.deepEqual(nodes, isListed ? ['h3'] : []);
   });
 }
@@ -80,12 +80,12 @@ onMachine('every unacknowledged job of a decision is logged, but only once', asy
   appendEvents(env, 'monitor', [DECIDED]);
   const decidedMs = readEntriesSince(env, 0)[0]?.at ?? 0;
   const jobs = luxid({ id: 7, receivedMs: decidedMs + 5_000 }, { id: 8, receivedMs: decidedMs + 6_000 });
-  await logUnacknowledgedOfflineJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
+  await logUnacknowledgedMarkOfflineJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
   const logged = (): readonly unknown[] =>
     readEntriesSince(env, 0).flatMap((entry) => (entry.event === 'offline-submitted' ? [entry.job] : []));
   assert.deepEqual(logged(), [7, 8]);
   appendEvents(env, 'monitor', [ENDED, DECIDED]);
-  await logUnacknowledgedOfflineJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
+  await logUnacknowledgedMarkOfflineJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
   assert.deepEqual(logged(), [7, 8]);
 });
 

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { observeCluster } from '../../../src/cluster/observe.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { MISSING_NODES_FILE } from '../../../src/env/paths.ts';
+import { NODE_MISSING_SINCE_FILE } from '../../../src/env/paths.ts';
 import { readSsconf } from '../../../src/ganeti/ssconf.ts';
-import { watchMissingNodes } from '../../../src/nodes/missing.ts';
+import { probeAndFenceMissingNodes } from '../../../src/nodes/missing.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import {
   formatPowerCyclePropertyName,
@@ -15,7 +15,7 @@ import {
 import { setProperty } from '../../../src/permissions/records.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
-import { MAINTENANCE_TAG, REHEARSAL_TAG } from '../../../src/state/maintenance-tags.ts';
+import { FENCING_REHEARSAL_TAG, MAINTENANCE_TAG } from '../../../src/state/maintenance-tags.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 
 type Description = Parameters<typeof idleCluster>[0];
@@ -64,7 +64,7 @@ async function watch(
         remember: true,
       });
     };
-    return await watchMissingNodes(
+    return await probeAndFenceMissingNodes(
       { env, ssconf, me: `${host}.lab.test`, trigger: 'monitor', observe },
       await observe(),
     );
@@ -133,7 +133,7 @@ describe('the watch over missing nodes', () => {
     const cluster = await shutDown();
     cluster.command('power-on h3');
     await watch(cluster, 60);
-    assert.equal(cluster.host('h1').disk.stat(MISSING_NODES_FILE).kind, 'missing');
+    assert.equal(cluster.host('h1').disk.stat(NODE_MISSING_SINCE_FILE).kind, 'missing');
   });
 
   it('has a separate delay for each node', async () => {
@@ -146,7 +146,7 @@ describe('the watch over missing nodes', () => {
 
   it('starts again if its file is damaged', async () => {
     const cluster = await shutDown();
-    cluster.host('h1').disk.put(MISSING_NODES_FILE, '{"nodes": 1}');
+    cluster.host('h1').disk.put(NODE_MISSING_SINCE_FILE, '{"nodes": 1}');
     assert.match((await watch(cluster, 60)).text, /is fenced after a minute/);
   });
 });
@@ -187,7 +187,7 @@ describe('a node that was shut down', () => {
     assert.match(text, /it answers/);
   });
 
-  for (const tag of [MAINTENANCE_TAG, REHEARSAL_TAG, 'rack:b']) {
+  for (const tag of [MAINTENANCE_TAG, FENCING_REHEARSAL_TAG, 'rack:b']) {
     const isFenced = tag === 'rack:b';
     it(`is ${isFenced ? 'fenced' : 'not fenced'} with the tag ${tag}`, async () => {
       const { orders } = await watch(await shutDown({ node_tags: { h3: ['room:a', tag] } }), 60);
@@ -245,7 +245,10 @@ describe('a node that was fenced before this host began to observe', () => {
     cluster.command('fencing-fails h3');
     await watch(cluster, 0);
     await watch(cluster, 10);
-    assert.equal(JSON.parse(cluster.host('h1').disk.read(MISSING_NODES_FILE).value ?? '').nodes.length, 1);
+    assert.equal(
+      JSON.parse(cluster.host('h1').disk.read(NODE_MISSING_SINCE_FILE).value ?? '').nodes.length,
+      1,
+    );
 
     cluster.command('fencing-works h3');
     assert.deepEqual((await watch(cluster, 60)).orders, ['--fence h3']);

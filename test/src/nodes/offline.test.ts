@@ -8,7 +8,7 @@ import { queryNodes } from '../../../src/ganeti/queries.ts';
 import {
   describeJobsSkippedForSlowLuxid,
   describeLuxidFailure,
-  submitOfflineJobs,
+  submitMarkOfflineJobs,
   submitPowerOffJobs,
   tagNodesAsOfflinedByHa,
 } from '../../../src/nodes/offline.ts';
@@ -58,7 +58,7 @@ async function submit(
       };
       const ganeti = { masterNode: 'h1', queueDrained: false, jobs: [], nodes: await queryNodes(luxid) };
 
-      const jobs = await submitOfflineJobs(submitter, ganeti);
+      const jobs = await submitMarkOfflineJobs(submitter, ganeti);
       const powered = await submitPowerOffJobs(submitter, jobs);
       const tagged = await tagNodesAsOfflinedByHa(submitter, jobs);
       return {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { MASTER_TAKEOVER_FILE } from '../../../src/env/paths.ts';
+import { LAST_MASTER_FAILOVER_FILE } from '../../../src/env/paths.ts';
 import {
   readOldMasterStopSchedule,
   recordMasterFailoverDone,
@@ -64,9 +64,9 @@ describe('without a valid record of a failover', () => {
   });
 
   onMachine('all rounds are due if the record is damaged', (machine) => {
-    machine.put(MASTER_TAKEOVER_FILE, '');
+    machine.put(LAST_MASTER_FAILOVER_FILE, '');
     assert.equal(readOldMasterStopSchedule(envAt(machine, 0))?.isDue, true);
-    machine.put(MASTER_TAKEOVER_FILE, 'garbage');
+    machine.put(LAST_MASTER_FAILOVER_FILE, 'garbage');
     assert.equal(readOldMasterStopSchedule(envAt(machine, 0))?.isDue, true);
     assert.equal(readOldMasterStopSchedule(envAt(machine, 0))?.save([]), true);
   });

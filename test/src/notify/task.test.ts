@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { NOTIFICATION_SCRIPTS_DIR } from '../../../src/env/paths.ts';
-import { DeliveryTask, NotifyTask } from '../../../src/notify/task.ts';
+import { DeliverNotificationsTask, QueueNotificationsTask } from '../../../src/notify/task.ts';
 import { LocalLogbook } from '../../../src/report/logbook.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -22,13 +22,13 @@ it('a failing receiver is no longer a problem as soon as it is removed', async (
   const logbook = new LocalLogbook(env);
   const message = messageOf('a', { atMs: env.clock.now() - 3_600_000, waitsFor: ['pager'] });
   logbook.replace({ ...logbook.content, messages: [message] });
-  const notify = new NotifyTask(
+  const notify = new QueueNotificationsTask(
     env,
     logbook,
     async () => undefined,
     () => false,
   );
-  const delivery = new DeliveryTask(env, logbook, notify);
+  const delivery = new DeliverNotificationsTask(env, logbook, notify);
   await notify.run();
   await delivery.run('pager');
   assert.equal(delivery.problems[0]?.code, 'GNH470');

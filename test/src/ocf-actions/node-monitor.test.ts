@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Files } from '../../../src/env/env.ts';
-import { LAST_IDLE_NODE_PASS_FILE, PROBLEMS_DIR } from '../../../src/env/paths.ts';
+import { LAST_IDLE_NODE_PASS_FILE, REPORTED_PROBLEMS_DIR } from '../../../src/env/paths.ts';
 import { getRemedy, type Problem } from '../../../src/problems/problem.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
-import { NODE_MONITOR_SOURCE } from '../../../src/state/problems.ts';
+import { NODE_AGENT_PROBLEM_FILE_NAME } from '../../../src/state/problems.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
 import type { World } from '../../simulator/world/world.ts';
@@ -17,7 +17,9 @@ async function listPublished(commands: string, ofPass: readonly Problem[] = []) 
   const watch = (files: Files): Files => ({
     ...files,
     write: (path, text, mode) => {
-      if (path === `${PROBLEMS_DIR}/${NODE_MONITOR_SOURCE}.json`) published.push(JSON.parse(text).problems);
+      if (path === `${REPORTED_PROBLEMS_DIR}/${NODE_AGENT_PROBLEM_FILE_NAME}.json`) {
+        published.push(JSON.parse(text).problems);
+      }
       if (path !== LAST_IDLE_NODE_PASS_FILE) return files.write(path, text, mode);
       return files.write(path, JSON.stringify({ ...JSON.parse(text), problems: ofPass }));
     },

@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { parseStringPromise } from 'xml2js';
 import type { Env } from '../../../src/env/env.ts';
 import { type AgentDescription, formatMetadataXml } from '../../../src/ocf/metadata.ts';
-import { degraded, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
+import { degradedResult, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import { type ActionHandler, type Agent, type AgentOutput, runAgent } from '../../../src/ocf/run-agent.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -33,7 +33,7 @@ for (const [result, code, stderr] of [
   [SUCCESS, 0, ''],
   [NOT_RUNNING, 7, ''],
   [
-    degraded({ code: 'GNH204', text: 'No notify.', remedy: advise('Set it.') }),
+    degradedResult({ code: 'GNH204', text: 'No notify.', remedy: advise('Set it.') }),
     190,
     'ocf-exit-reason:GNH204 No notify. Set it.\n',
   ],

@@ -12,7 +12,7 @@ import {
   readAgentConfiguration,
   readGanetiNameAttributes,
 } from '../../../src/pacemaker/cib.ts';
-import { listUsableDevices, queryFenceDeviceStates } from '../../../src/pacemaker/fencing.ts';
+import { listUsableFenceDevices, queryFenceDeviceStates } from '../../../src/pacemaker/fencing.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, placementIn, printed } from './fixtures.ts';
 
@@ -95,7 +95,7 @@ describe('the fence devices', () => {
     assert.ok(answer.kind === 'ok');
     const devices = Object.fromEntries(answer.value.devices);
     assert.deepEqual(devices, { 'fence-h1': 'started', 'fence-h2': 'stopped' });
-    assert.deepEqual(await listUsableDevices(answering(list), 'h1', 1_000), ['fence-h1']);
+    assert.deepEqual(await listUsableFenceDevices(answering(list), 'h1', 1_000), ['fence-h1']);
   });
 
   it('are broken if Pacemaker has given them up or they are disabled, but not while they move', async () => {
@@ -111,6 +111,6 @@ describe('the fence devices', () => {
   });
 
   it('are unknown if the fencer does not answer', async () => {
-    assert.equal(await listUsableDevices(answering(printed('', 102)), 'h1', 1_000), undefined);
+    assert.equal(await listUsableFenceDevices(answering(printed('', 102)), 'h1', 1_000), undefined);
   });
 });

@@ -13,7 +13,7 @@ import {
   queryCorosyncMembers,
   queryQuorum,
   readCibFingerprint,
-  readRingFingerprint,
+  readCorosyncRingFingerprint,
   readRingSequence,
 } from '../../../src/pacemaker/membership.ts';
 import { summary } from '../env/results.ts';
@@ -66,7 +66,7 @@ describe('change detection from the files of corosync and Pacemaker', () => {
   const ring = (hex: string): void => machine.put(RING, Buffer.from(hex, 'hex'));
 
   it('returns nothing when corosync and Pacemaker never ran', () => {
-    assert.equal(readRingFingerprint(machine.env), undefined);
+    assert.equal(readCorosyncRingFingerprint(machine.env), undefined);
     assert.equal(readRingSequence(machine.env), undefined);
     assert.equal(readCibFingerprint(machine.env), undefined);
   });
@@ -80,10 +80,10 @@ describe('change detection from the files of corosync and Pacemaker', () => {
 
   it('detects a new ring', () => {
     ring('0900000000000000');
-    const before = readRingFingerprint(machine.env);
-    assert.equal(readRingFingerprint(machine.env), before);
+    const before = readCorosyncRingFingerprint(machine.env);
+    assert.equal(readCorosyncRingFingerprint(machine.env), before);
     ring('0d00000000000000');
-    assert.notEqual(readRingFingerprint(machine.env), before);
+    assert.notEqual(readCorosyncRingFingerprint(machine.env), before);
   });
 
   it('returns no sequence number when the file is truncated', () => {

@@ -11,7 +11,7 @@ import * as drbd from '../../../src/permissions/drbd.ts';
 import * as firewall from '../../../src/permissions/firewall.ts';
 import * as jobs from '../../../src/permissions/jobs.ts';
 import * as master from '../../../src/permissions/master.ts';
-import { stopMasterHere } from '../../../src/permissions/master-daemons.ts';
+import { stopLocalMasterDaemons } from '../../../src/permissions/master-daemons.ts';
 import * as nodes from '../../../src/permissions/nodes.ts';
 import * as pacemaker from '../../../src/permissions/pacemaker.ts';
 import * as power from '../../../src/permissions/power.ts';
@@ -56,34 +56,34 @@ const ACTIONS: Readonly<
   submitJob: [(given) => jobs.submitJob(call, env, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
   submitJobs: [(situation) => jobs.submitJobs(call, env, [{ situation, ops: [startup('web', WHY)] }])],
   runHbal: [(given) => jobs.runHbal(env, given, [], 1)],
-  endJob: [(given) => jobs.endJob(call, env, given, 1, 'kill')],
-  postponeJob: [(given) => jobs.postponeJob(call, env, given, { id: 1, ops: [] })],
+  endJob: [(given) => jobs.cancelOrKillBlockingJob(call, env, given, 1, 'kill')],
+  postponeJob: [(given) => jobs.requeueJobForLater(call, env, given, { id: 1, ops: [] })],
   holdJobs: [(given) => jobs.pauseMatchingJobs(call, env, given, { id: '', opId: '', reason: [] })],
-  failDeadJob: [(given) => jobs.failDeadJob(call, env, given, 1)],
+  failDeadJob: [(given) => jobs.markDeadJobAsFailed(call, env, given, 1)],
   runMasterFailover: [(given) => master.runMasterFailover(env, given, START)],
-  startMasterHere: [(given) => master.startMasterHere(env, given, 'all', START)],
-  stopMasterOn: [(given) => master.stopMasterOn(NODED, given)],
+  startMasterHere: [(given) => master.startLocalMasterDaemons(env, given, 'all', START)],
+  stopMasterOn: [(given) => master.stopMasterDaemonsOnNode(NODED, given)],
   preferSuccessor: [
     (given) => master.setPreferredNextMaster(env, given, { node: 'h2', name: 'ganeti-a', value: 'b' }),
   ],
-  stopMasterHere: [(given) => stopMasterHere(env, given, 'all', 1)],
+  stopMasterHere: [(given) => stopLocalMasterDaemons(env, given, 'all', 1)],
   changeStandby: [(given) => nodes.changeStandby(env, given, 'h2', 'standby')],
   runRollingCommand: [
     (given) =>
       nodes.runRollingMaintenanceCommand(env, given, ssconf, { node: 'h2', words: ['reboot'], timeoutMs: 1 }),
     'person',
   ],
-  restartOwnDaemon: [(given) => nodes.restartOwnDaemon(env, given, 'ganeti-noded', 1)],
+  restartOwnDaemon: [(given) => nodes.restartLocalGanetiDaemon(env, given, 'ganeti-noded', 1)],
   endGuest: [(given) => nodes.killGuestProcess(NODED, given, 'end-guest', guest)],
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
   sendGuestsHookOrder: [
-    (given) => nodes.sendGuestsHookChangeRequest(NODED, given, { kind: 'end-backup', instance: 'web' }),
+    (given) => nodes.requestGuestOrDrbdChangeOnNode(NODED, given, { kind: 'end-backup', instance: 'web' }),
   ],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
   continueAlone: [(given) => power.grantQuorumToLoneNode(env, given), 'person'],
-  submitTrialJob: [(given) => jobs.submitTrialJob(call, env, given, 1), 'person'],
+  submitTrialJob: [(given) => jobs.submitNoOpTestJob(call, env, given, 1), 'person'],
   drainForSwitchover: [(given) => queue.drainForSwitchover(call, env, given)],
-  claimVoteOf: [(given) => master.claimMasterVoteOf(NODED, given, 'h1')],
+  claimVoteOf: [(given) => master.makePeerVoteForThisNode(NODED, given, 'h1')],
   giveUpConfiguration: [
     (given) => master.setOwnGanetiConfigAside(env, given, { master: 'h1', certificates: [] }),
     'person',
@@ -95,7 +95,7 @@ const ACTIONS: Readonly<
   configurePacemaker: [(given) => pacemaker.configurePacemaker(env, given, ['cibadmin']), 'person'],
   disconnectPeer: [(given) => drbd.disconnectPeer(env, given, { local: 'a', remote: 'b' })],
   takeDeviceDown: [(given) => drbd.takeDeviceDown(env, given, 0, 1)],
-  loadRuleset: [(given) => firewall.loadRuleset(env, given, 'block-dead-node', '')],
+  loadRuleset: [(given) => firewall.loadNftRuleset(env, given, 'block-dead-node', '')],
   dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
 };
 
@@ -146,9 +146,17 @@ it("the functions that write records without a permission refuse Pacemaker's own
 });
 
 it('these are all functions of the folder, except for those that are always allowed', () => {
-  const exported = [drbd, firewall, jobs, master, nodes, pacemaker, power, queue, { stopMasterHere }].flatMap(
-    Object.keys,
-  );
+  const exported = [
+    drbd,
+    firewall,
+    jobs,
+    master,
+    nodes,
+    pacemaker,
+    power,
+    queue,
+    { stopMasterHere: stopLocalMasterDaemons },
+  ].flatMap(Object.keys);
   assert.deepEqual(
     exported.filter((name) => !(name in ACTIONS)),
     `adjustDevice closeMigrationSocket setHelperParameter followMaster

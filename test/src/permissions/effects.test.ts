@@ -5,22 +5,22 @@ import { describe, it } from 'node:test';
 import { DONE } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { disconnectPeer, takeDeviceDown } from '../../../src/permissions/drbd.ts';
-import { loadRuleset } from '../../../src/permissions/firewall.ts';
+import { loadNftRuleset } from '../../../src/permissions/firewall.ts';
 import { readPermissionContextFromTags } from '../../../src/permissions/guard.ts';
 import { runHbal } from '../../../src/permissions/jobs.ts';
 import {
   acceptOtherNodeAsMaster,
-  startMasterHere,
-  stopMasterOn,
+  startLocalMasterDaemons,
+  stopMasterDaemonsOnNode,
   stopPreviousMaster,
 } from '../../../src/permissions/master.ts';
-import { killJobsOfStoppedMaster, stopMasterHere } from '../../../src/permissions/master-daemons.ts';
+import { killJobsOfStoppedMaster, stopLocalMasterDaemons } from '../../../src/permissions/master-daemons.ts';
 import { callRepairHook, changeStandby } from '../../../src/permissions/nodes.ts';
 import { cutPower } from '../../../src/permissions/power.ts';
 import { findPermissionRefusal } from '../../../src/permissions/rules/table.ts';
 import {
   endPause,
-  readOverrides,
+  readAdminOverrides,
   writeLiftedOfflineLimit,
   writePause,
 } from '../../../src/permissions/stored-overrides.ts';
@@ -84,7 +84,7 @@ const COMMANDS: readonly (readonly [string, (env: Env) => Promise<unknown>, stri
     'drbdsetup disconnect here there --force',
   ],
   ['leaving a mirror', (env) => takeDeviceDown(env, ALLOWED, 4, 1_000), 'drbdsetup down resource4'],
-  ['loading a ruleset', (env) => loadRuleset(env, ALLOWED, 'shun', 'RULES'), 'nft -f - RULES'],
+  ['loading a ruleset', (env) => loadNftRuleset(env, ALLOWED, 'shun', 'RULES'), 'nft -f - RULES'],
   ['balancing', (env) => runHbal(env, ALLOWED, ['-L'], 1_000), 'hbal -L'],
 ];
 
@@ -134,7 +134,7 @@ describe('on the master', () => {
   ] as const) {
     it(`stopping "${parts}" leaves ${left || 'nothing'}`, async () => {
       const cluster = await idleCluster();
-      const { kind } = await cluster.on('h1', (env) => stopMasterHere(env, ALLOWED, parts, 20_000));
+      const { kind } = await cluster.on('h1', (env) => stopLocalMasterDaemons(env, ALLOWED, parts, 20_000));
       assert.deepEqual([kind, listMasterParts(cluster)], ['done', left]);
     });
   }
@@ -145,7 +145,7 @@ describe('on the master', () => {
     await cluster.pass(5);
     const stopped = await cluster.on('h1', (env) => {
       const withoutSignals = { ...env, host: { ...env.host, signal: () => true } };
-      return stopMasterHere(withoutSignals, ALLOWED, 'starting', 2_000);
+      return stopLocalMasterDaemons(withoutSignals, ALLOWED, 'starting', 2_000);
     });
     assert.match(JSON.stringify(stopped), /still starting after 1000 ms/);
   });
@@ -158,7 +158,7 @@ describe('on the master', () => {
       const cluster = await idleCluster();
       const before = readPid(cluster, 'luxid');
       await cluster.on('h1', (env) =>
-        startMasterHere(env, ALLOWED, which, { noVoting: false, budgetMs: 60_000 }),
+        startLocalMasterDaemons(env, ALLOWED, which, { noVoting: false, budgetMs: 60_000 }),
       );
       assert.deepEqual(
         [listMasterParts(cluster), readPid(cluster, 'luxid') === before],
@@ -214,10 +214,22 @@ function withLostCalls(env: Env, name: string): Env {
 }
 
 for (const [stop, title, ip, lost, expected] of [
-  [stopMasterOn, 'stops the daemons and removes the IP', MASTER_IP, '', ['done', '']],
-  [stopMasterOn, 'leaves an IP that it was not given', undefined, '', ['done', 'ip']],
-  [stopMasterOn, 'fails if the daemons stay', MASTER_IP, 'node_stop_master', ['failed', 'luxid rapi']],
-  [stopMasterOn, 'fails if the IP stays', MASTER_IP, 'node_deactivate_master_ip', ['failed', 'ip']],
+  [stopMasterDaemonsOnNode, 'stops the daemons and removes the IP', MASTER_IP, '', ['done', '']],
+  [stopMasterDaemonsOnNode, 'leaves an IP that it was not given', undefined, '', ['done', 'ip']],
+  [
+    stopMasterDaemonsOnNode,
+    'fails if the daemons stay',
+    MASTER_IP,
+    'node_stop_master',
+    ['failed', 'luxid rapi'],
+  ],
+  [
+    stopMasterDaemonsOnNode,
+    'fails if the IP stays',
+    MASTER_IP,
+    'node_deactivate_master_ip',
+    ['failed', 'ip'],
+  ],
   [stopPreviousMaster, 'stops the daemons and removes the IP', MASTER_IP, '', ['done', '']],
   [stopPreviousMaster, 'leaves an IP that it was not given', undefined, '', ['done', 'ip']],
   [
@@ -250,13 +262,13 @@ describe('the stored overrides', () => {
     const cluster = await idleCluster();
     const pause = { id: 'p1', who: 'ann', why: 'new switch', untilMs: 60_000 };
     await cluster.on('h1', (env) => writePause(env, { ...pause, sinceMs: 0 }));
-    assert.deepEqual(await cluster.on('h2', readOverrides), {
+    assert.deepEqual(await cluster.on('h2', readAdminOverrides), {
       kind: 'ok',
       value: { pauses: [pause], liftedLimits: [] },
     });
 
     await cluster.on('h1', (env) => endPause(env, 'p1'));
-    assert.deepEqual(await cluster.on('h2', readOverrides), {
+    assert.deepEqual(await cluster.on('h2', readAdminOverrides), {
       kind: 'ok',
       value: { pauses: [], liftedLimits: [] },
     });
@@ -267,7 +279,7 @@ describe('the stored overrides', () => {
     const nowMs = await cluster.on('h1', ({ clock }) => clock.now());
     await cluster.on('h1', (env) => writeLiftedOfflineLimit(env, 'h3', 'ann'));
     const liftedLimits = [{ node: 'h3', who: 'ann', untilMs: nowMs + 600_000 }];
-    assert.deepEqual(await cluster.on('h2', readOverrides), {
+    assert.deepEqual(await cluster.on('h2', readAdminOverrides), {
       kind: 'ok',
       value: { pauses: [], liftedLimits },
     });
@@ -276,6 +288,6 @@ describe('the stored overrides', () => {
   it('are unknown, and not empty, if the CIB does not answer', async () => {
     const cluster = await idleCluster();
     cluster.command('hang-cibadmin h1');
-    assert.equal((await cluster.on('h1', readOverrides)).kind, 'unknown');
+    assert.equal((await cluster.on('h1', readAdminOverrides)).kind, 'unknown');
   });
 });

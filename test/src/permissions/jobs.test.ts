@@ -5,7 +5,13 @@ import { describe, it } from 'node:test';
 import { DONE } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
-import { endJob, failDeadJob, postponeJob, submitJob, submitJobs } from '../../../src/permissions/jobs.ts';
+import {
+  cancelOrKillBlockingJob,
+  markDeadJobAsFailed,
+  requeueJobForLater,
+  submitJob,
+  submitJobs,
+} from '../../../src/permissions/jobs.ts';
 import { drainForSwitchover } from '../../../src/permissions/queue.ts';
 import { makeHosts } from '../../simulator/tests/hosts.ts';
 import { DATA } from '../ganeti/machine.ts';
@@ -91,18 +97,23 @@ for (const [title, status, how, isDone, expected] of [
   ['killing ends a running job', 'running', 'kill', true, [KILL]],
 ] as const) {
   it(title, async () => {
-    const { result, sent } = await withJob(status, (call, env) => endJob(call, env, ALLOWED, 7, how));
+    const { result, sent } = await withJob(status, (call, env) =>
+      cancelOrKillBlockingJob(call, env, ALLOWED, 7, how),
+    );
     assert.deepEqual([result.done, sent], [isDone, expected]);
   });
 }
 
 it('no job is ended during a pause, and the result says why', async () => {
-  const ended = await withJob('waiting', (call, env) => endJob(call, env, PAUSED, 7, 'kill'));
+  const ended = await withJob('waiting', (call, env) =>
+    cancelOrKillBlockingJob(call, env, PAUSED, 7, 'kill'),
+  );
   assert.deepEqual(ended, { result: { done: false, message: 'paused' }, sent: [] });
 });
 
 it('a postponed job is submitted again only after it was ended', async () => {
-  const postpone = (call: LuxiCall, env: Env) => postponeJob(call, env, ALLOWED, { id: 7, ops: [START] });
+  const postpone = (call: LuxiCall, env: Env) =>
+    requeueJobForLater(call, env, ALLOWED, { id: 7, ops: [START] });
   assert.deepEqual(await withJob('running', postpone), { result: undefined, sent: [] });
   assert.deepEqual(await withJob('waiting', postpone), {
     result: 8,
@@ -112,11 +123,11 @@ it('a postponed job is submitted again only after it was ended', async () => {
 
 it('a dead job is failed, except on a replaced master', async () => {
   const replaced = situationWith({ 'newer-master': 'h2 is the master' });
-  assert.deepEqual(await withJob('running', (call, env) => failDeadJob(call, env, ALLOWED, 7)), {
+  assert.deepEqual(await withJob('running', (call, env) => markDeadJobAsFailed(call, env, ALLOWED, 7)), {
     result: true,
     sent: [KILL],
   });
-  assert.deepEqual(await withJob('running', (call, env) => failDeadJob(call, env, replaced, 7)), {
+  assert.deepEqual(await withJob('running', (call, env) => markDeadJobAsFailed(call, env, replaced, 7)), {
     result: false,
     sent: [],
   });

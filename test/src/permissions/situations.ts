@@ -6,9 +6,9 @@ import {
   type ForbiddingCondition,
 } from '../../../src/permissions/rules/conditions.ts';
 import {
+  addForbiddingConditions,
   buildPermissionContext,
-  type ConditionFindings,
-  withConditions,
+  type ForbiddingConditionResults,
 } from '../../../src/permissions/rules/context.ts';
 import type { PermissionContext } from '../../../src/permissions/rules/table.ts';
 import { NO_OVERRIDES } from '../cluster/rules/small-snapshot.ts';
@@ -18,7 +18,7 @@ const NEVER_EXPIRES = Number.MAX_SAFE_INTEGER;
 
 /** The situation of an automatic action, in which exactly the given conditions hold. */
 export function situationWith(
-  clauses: Partial<ConditionFindings<ForbiddingCondition>> = {},
+  clauses: Partial<ForbiddingConditionResults<ForbiddingCondition>> = {},
   rest: Partial<PermissionContext> = {},
 ): PermissionContext {
   const none = Object.fromEntries(Object.keys(FORBIDDING_CONDITIONS).map((kind) => [kind, false]));
@@ -29,10 +29,10 @@ export function situationWith(
     conditions: [],
     fenced: [],
   } as const;
-  return withConditions({ ...blank, ...rest }, {
+  return addForbiddingConditions({ ...blank, ...rest }, {
     ...none,
     ...clauses,
-  } as ConditionFindings<ForbiddingCondition>);
+  } as ForbiddingConditionResults<ForbiddingCondition>);
 }
 
 /** The situation that follows from these pauses, and from the quorum. */
@@ -44,7 +44,7 @@ export function situationFrom({ quorum = true, overrides = NO_OVERRIDES, nowMs =
     nowMs,
     observedMs: NEVER_EXPIRES,
   });
-  return withConditions(situation, {
+  return addForbiddingConditions(situation, {
     'newer-master': false,
     'queue-drained': false,
     'no-quorum': !quorum && 'this partition has no quorum',

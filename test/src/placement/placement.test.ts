@@ -12,9 +12,12 @@ import { SOFT_RULES } from '../../../src/placement/facts.ts';
 import { buildClusterLayout } from '../../../src/placement/rules/layout.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import { askHailAboutRepairs } from '../../../src/repair/load-placement.ts';
+import { askHailForRepairTargetNodes } from '../../../src/repair/load-placement.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
-import { assumeNodeFailure, predictInstanceFailovers } from '../../../src/repair/rules/prediction.ts';
+import {
+  predictInstanceFailovers,
+  simulateNodeFailureInRepairFacts,
+} from '../../../src/repair/rules/prediction.ts';
 import { readText } from '../../docs/project.ts';
 import { clusterOf, instance, P, planned } from '../repair/small-cluster.ts';
 
@@ -124,10 +127,10 @@ describe('the evacuation of a node', () => {
 
 it('a hail that hangs or is missing gives no advice, and a line for the log', async () => {
   const size = { mtotal: 16_384, mnode: 700, ctotal: 8, cnos: 1 };
-  const facts = assumeNodeFailure(cluster([dns('dns1', 'a')], { size }), ['a']);
+  const facts = simulateNodeFailureInRepairFacts(cluster([dns('dns1', 'a')], { size }), ['a']);
   for (const kind of ['timed-out', 'not-found']) {
     const env = { run: async () => ({ kind, program: 'hail' }) as CommandOutcome } as unknown as Env;
-    const { advice, problem = '' } = await askHailAboutRepairs(env, facts);
+    const { advice, problem = '' } = await askHailForRepairTargetNodes(env, facts);
     assert.equal(advice, undefined);
     assert.match(
       problem && formatProblem(problem),
@@ -186,7 +189,10 @@ describe('nodes that differ', () => {
 
   it('with hooks of the site, which may provide the file, such a node is the last resort', () => {
     const place = (answers: Record<string, UnmetRequirementsReport>) => {
-      const facts = assumeNodeFailure(surveyed([guest('web')], answers, { mayBePrepared: true }), ['a']);
+      const facts = simulateNodeFailureInRepairFacts(
+        surveyed([guest('web')], answers, { mayBePrepared: true }),
+        ['a'],
+      );
       const { action } = planned(facts, planRepairsWithTagChanges).instances[0] ?? {};
       return action?.kind === 'repair' ? action.target : action?.kind;
     };

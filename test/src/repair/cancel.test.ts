@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
-import { cancelObsoleteJobs } from '../../../src/repair/cancel.ts';
+import { cancelObsoleteRepairJobs } from '../../../src/repair/cancel.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { clusterOf, instance, job, withNode } from './small-cluster.ts';
@@ -42,7 +42,7 @@ async function cancelled(
     return answer();
   };
   const env: Env = { ...scopedMachine().env, log: (level, text) => void log.push(`${level}: ${text}`) };
-  await cancelObsoleteJobs(call, env, given);
+  await cancelObsoleteRepairJobs(call, env, given);
   return { jobs, log: log.join('\n') };
 }
 

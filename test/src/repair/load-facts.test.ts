@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { observeCluster } from '../../../src/cluster/observe.ts';
 import { SETTINGS } from '../../../src/cluster/rules/settings.ts';
-import { NODE_OBSERVATIONS_FILE } from '../../../src/env/paths.ts';
+import { LOCAL_FENCING_HISTORY_FILE } from '../../../src/env/paths.ts';
 import { type LuxiCall, withLuxi } from '../../../src/ganeti/luxi.ts';
 import { offlineNode } from '../../../src/ganeti/opcodes.ts';
 import { readSsconf } from '../../../src/ganeti/ssconf.ts';
@@ -204,7 +204,7 @@ describe('an offline node', () => {
     await submit(byAgent, OFFLINE_H3);
     await byAgent.pass(120);
     const byHand = await after(['power-off h3'], { offline });
-    for (const cluster of [byAgent, byHand]) cluster.host('h1').disk.remove(NODE_OBSERVATIONS_FILE);
+    for (const cluster of [byAgent, byHand]) cluster.host('h1').disk.remove(LOCAL_FENCING_HISTORY_FILE);
 
     assert.equal(h3Of(await load(byAgent)).state, 'dead');
     assert.equal(h3Of(await load(byHand)).state, 'unknown');

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { acceptOutdatedDrbdCopies } from '../../../src/repair/outdated-drbd-copies.ts';
-import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { makeOutdatedDrbdCopiesPromotable } from '../../../src/repair/outdated-drbd-copies.ts';
+import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { clusterOf, INSTANCE_STATES, instance, NOW, P, passOf, withObserved } from './small-cluster.ts';
 
@@ -32,10 +32,10 @@ for (const [title, hasConsent] of [
     }));
     const snapshot = { ...pass, plan: { ...pass.plan, instances } };
     assert.equal(snapshot.plan.instances[0]?.action.kind, 'repair');
-    const { plan } = await acceptOutdatedDrbdCopies(env, snapshot, () =>
+    const { plan } = await makeOutdatedDrbdCopiesPromotable(env, snapshot, () =>
       assert.fail('no writes are given up'),
     );
-    const codes = readPublishedProblems(env).flatMap(({ problems }) => problems.map(({ code }) => code));
+    const codes = readUnexpiredProblemFiles(env).flatMap(({ problems }) => problems.map(({ code }) => code));
     assert.deepEqual([plan.instances, codes], [[], hasConsent ? ['GNH406'] : []]);
   });
 }

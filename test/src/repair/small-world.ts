@@ -2,7 +2,7 @@
 // its `Fate` says.
 
 import type {
-  PlannedAction,
+  PlannedInstanceAction,
   RepairFacts,
   RepairInstance,
   RepairJob,
@@ -55,7 +55,7 @@ const PASSES_AT_MOST = 100;
 const FIRST_JOB = 10_000_000;
 const UUID = '123e4567-e89b-12d3-a456-';
 
-type Repair = Extract<PlannedAction, { kind: 'repair' }>;
+type Repair = Extract<PlannedInstanceAction, { kind: 'repair' }>;
 
 interface Running {
   readonly id: number;

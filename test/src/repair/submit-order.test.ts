@@ -7,7 +7,7 @@ import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairPlan } from '../../../src/repair/facts.ts';
 import { formatTargetNodeReason } from '../../../src/repair/rules/jobs.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
-import { submitJobRequests, submitPlan } from '../../../src/repair/submit.ts';
+import { submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
 import {
   clusterOf,
@@ -61,7 +61,7 @@ function inSteps(
   );
 }
 
-interface Options extends Partial<Parameters<typeof submitPlan>[3]> {
+interface Options extends Partial<Parameters<typeof submitRepairPlanJobs>[3]> {
   readonly plan?: Partial<RepairPlan>;
   readonly tagging?: readonly string[];
   /** The call, counted from 1, that luxid does not answer. */
@@ -83,7 +83,7 @@ async function submit(facts: RepairFacts, { plan, tagging, lostCall, ...options 
     plan: { ...planned(facts, planRepairsWithTagChanges), ...plan },
     tagging: new Set(tagging),
   };
-  const results = await submitPlan(call, JUST_OBSERVED, snapshot, {
+  const results = await submitRepairPlanJobs(call, JUST_OBSERVED, snapshot, {
     reason: undefined,
     failing: new Map(),
     ...options,

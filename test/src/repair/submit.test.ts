@@ -10,7 +10,7 @@ import { toRepairJob } from '../../../src/repair/load-jobs.ts';
 import { findTagJobBackoffs } from '../../../src/repair/rules/jobs.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
-import { type JobRequest, submitJobRequests, submitPlan } from '../../../src/repair/submit.ts';
+import { type JobRequest, submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
 
@@ -47,7 +47,7 @@ async function submitted(
   };
   const plan = planned(facts, planRepairsWithTagChanges);
   const options = { reason: undefined, failing: new Map(), isUnattended };
-  await submitPlan(call, JUST_OBSERVED, { facts, plan, tagging: new Set() }, options);
+  await submitRepairPlanJobs(call, JUST_OBSERVED, { facts, plan, tagging: new Set() }, options);
   return sent;
 }
 

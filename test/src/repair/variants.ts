@@ -142,18 +142,21 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'a node that Ganeti does not list counts as failed': {
     file: 'rules/diagnose.ts',
     replace: {
-      diagnose: (real) => (instance, nodes) => real(instance, { ...nodes, primary: nodes.primary ?? GONE }),
+      diagnoseInstance: (real) => (instance, nodes) =>
+        real(instance, { ...nodes, primary: nodes.primary ?? GONE }),
     },
     caughtBy: [SAFE, /may run on its primary, not listed/],
   },
   'an instance is repaired although its administrator has set it offline': {
     file: 'rules/diagnose.ts',
-    replace: { diagnose: (real) => (instance, nodes) => real({ ...instance, adminState: 'down' }, nodes) },
+    replace: {
+      diagnoseInstance: (real) => (instance, nodes) => real({ ...instance, adminState: 'down' }, nodes),
+    },
     caughtBy: [SAFE, /its administrator has set offline/],
   },
   'a step starts while another job is running': {
     file: 'rules/decide.ts',
-    replace: { findUnfinishedJobWait: () => () => undefined },
+    replace: { findReasonToWaitForJob: () => () => undefined },
     caughtBy: [SAFE, /a step starts while job \d+ has not ended/],
   },
   'a repair does more than is allowed': {
@@ -208,7 +211,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'an instance moves to a node that is not online or is in another group': {
     file: 'rules/diagnose.ts',
     replace: {
-      groupOnlineNodes: () => (nodes) => {
+      indexOnlineNodesByNodeGroup: () => (nodes) => {
         const names = [...nodes.keys()].sort();
         return new Map([...nodes.values()].map(({ group }) => [group, names]));
       },
@@ -265,7 +268,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'a job that fails is repeated forever': {
     file: 'rules/retry.ts',
-    replace: { decideNextAttempt: () => () => ({ kind: 'go' }) },
+    replace: { decideNextRepairAttempt: () => () => ({ kind: 'go' }) },
     caughtBy: [REST, /the passes never end/],
   },
   'a job whose id is not in a tag is not found': {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { LOGBOOK_FILE } from '../../../src/env/paths.ts';
+import { FAILURE_LOGBOOK_FILE } from '../../../src/env/paths.ts';
 import { handleLogbookSyncRequest, readLogbook } from '../../../src/report/logbook.ts';
 import type { Logbook } from '../../../src/report/records.ts';
 import { mergeLogbooks } from '../../../src/report/rules/logbook.ts';
@@ -70,7 +70,7 @@ describe('the hook of a candidate', () => {
     }));
     const failures = Array.from({ length: 20 }, (_, index) => failureOf({ id: `${index}`, instances }));
     const files = makeDisk(() => 0);
-    files.put(LOGBOOK_FILE, JSON.stringify(logbookOf({ failures })));
+    files.put(FAILURE_LOGBOOK_FILE, JSON.stringify(logbookOf({ failures })));
     assert.ok(handleLogbookSyncRequest({ files, vars: {} }).length < 120_000);
     assert.equal(readLogbook({ files }).failures.at(-1)?.instances?.length, MAX_INSTANCES_PER_FAILURE);
   });
@@ -78,7 +78,7 @@ describe('the hook of a candidate', () => {
   it('keeps its logbook if the request is garbage', () => {
     const files = makeDisk(() => 0);
     const logbook = logbookOf({ failures: [failureOf()] });
-    files.put(LOGBOOK_FILE, JSON.stringify(logbook));
+    files.put(FAILURE_LOGBOOK_FILE, JSON.stringify(logbook));
     handleLogbookSyncRequest({ files, vars: { GANETI_MAINTD_REQUEST: 'garbage' } });
     assert.deepEqual(readLogbook({ files }), logbook);
   });

@@ -7,7 +7,7 @@ import {
   BMC_PASSWORD_FILE,
   FENCE_OPTIONS_FILE,
   LAST_APPLIED_SETUP_FILE,
-  SETUP_FILE,
+  SETUP_YAML_FILE,
 } from '../../../src/env/paths.ts';
 import { listNotificationTargets } from '../../../src/setup/settings.ts';
 import { FIRST_LINE, Site } from './sites.ts';
@@ -30,7 +30,7 @@ describe('the configuration file', () => {
       `${FIRST_LINE} --set fencing.devices.0.options.cipher=3 --set fencing.watchdog=false --notify mailto:ops@example.org`,
     );
     assert.equal(
-      site.read('h3', SETUP_FILE)?.replaceAll(/^#.*\n+/gm, ''),
+      site.read('h3', SETUP_YAML_FILE)?.replaceAll(/^#.*\n+/gm, ''),
       `mode: armed
 fencing:
   devices:
@@ -54,18 +54,18 @@ notifications:
 
   it('keeps its comments, its order and all other entries when an option changes one', async (t) => {
     const site = new Site(t);
-    site.write('h1', SETUP_FILE, BY_HAND);
+    site.write('h1', SETUP_YAML_FILE, BY_HAND);
     await site.setUp('--user root --bmc h1=c1,h2=c2 --set corosync.token=4000');
     const wanted = BY_HAND.replace('admin', 'root').replace('b1', 'c1').replace('b2', 'c2');
-    assert.equal(site.read('h2', SETUP_FILE), `${wanted}corosync:\n  token: 4000\n`);
+    assert.equal(site.read('h2', SETUP_YAML_FILE), `${wanted}corosync:\n  token: 4000\n`);
   });
 
   it('loses an entry or a pair by an empty value', async (t) => {
     const site = new Site(t);
-    site.write('h1', SETUP_FILE, `${BY_HAND}      options: {cipher: 3}\n`);
+    site.write('h1', SETUP_YAML_FILE, `${BY_HAND}      options: {cipher: 3}\n`);
     const { entries } = await site.setUp("--user '' --bmc h3= --set fencing.devices.0.options.cipher=");
     assert.deepEqual(entries.devices, [{ agent: 'ipmilan', nodes: { 'h1.lab.test': 'b1', h2: 'b2' } }]);
-    assert.match(site.read('h1', SETUP_FILE) ?? '', /^# Managed by the team\n/);
+    assert.match(site.read('h1', SETUP_YAML_FILE) ?? '', /^# Managed by the team\n/);
   });
 
   it('has one line for a node that is not in Ganeti, under its short or its full name', async (t) => {
@@ -82,11 +82,15 @@ notifications:
   it('keeps each byte that a tool has written, and only goes to nodes that have another one', async (t) => {
     const site = new Site(t);
     const text = '---\nfencing:\n    watchdog:    false\nbalance: {enabled: True}';
-    for (const host of ['h1', 'h2']) site.write(host, SETUP_FILE, text);
+    for (const host of ['h1', 'h2']) site.write(host, SETUP_YAML_FILE, text);
     const { steps, entries } = await site.setUp('--set fencing.watchdog=false');
     assert.deepEqual(entries, { devices: [], 'fencing.watchdog': 'false', 'balance.enabled': 'true' });
-    assert.deepEqual(steps[0], { text: `copy ${SETUP_FILE}`, nodes: ['h3.lab.test'], copy: SETUP_FILE });
-    assert.equal(site.read('h3', SETUP_FILE), text);
+    assert.deepEqual(steps[0], {
+      text: `copy ${SETUP_YAML_FILE}`,
+      nodes: ['h3.lab.test'],
+      copy: SETUP_YAML_FILE,
+    });
+    assert.equal(site.read('h3', SETUP_YAML_FILE), text);
   });
 
   it('keeps the items of a list that is extended, also adopted ones', async (t) => {
@@ -136,10 +140,10 @@ describe('a mistake names its line:', () => {
     it(title, async (t) => {
       const site = new Site(t);
       await site.setUp(FIRST_LINE);
-      site.write('h1', SETUP_FILE, BY_HAND + more);
+      site.write('h1', SETUP_YAML_FILE, BY_HAND + more);
       const refusal = await site.refusal();
       assert.match(refusal, message);
-      assert.ok(refusal.startsWith(SETUP_FILE) && !refusal.includes('SECRET'), refusal);
+      assert.ok(refusal.startsWith(SETUP_YAML_FILE) && !refusal.includes('SECRET'), refusal);
     });
   }
 });
@@ -182,7 +186,7 @@ describe('a secret', () => {
     const { copies } = await site.setUp(
       `${FIRST_LINE} --set fencing.devices.0.options-file=/root/options --notify ${url}`,
     );
-    for (const path of [SETUP_FILE, LAST_APPLIED_SETUP_FILE]) {
+    for (const path of [SETUP_YAML_FILE, LAST_APPLIED_SETUP_FILE]) {
       assert.doesNotMatch(site.read('h2', path) ?? '-secret', /-secret/);
     }
     assert.deepEqual(
@@ -287,9 +291,9 @@ describe('a master that was down during a setup', () => {
   it('refuses if its old file was edited, until another node has the same one', async (t) => {
     const site = new Site(t);
     await missSetup(site);
-    site.write('h3', SETUP_FILE, BY_HAND);
+    site.write('h3', SETUP_YAML_FILE, BY_HAND);
     assert.match(await site.refusal(), /^h3.lab.test has missed a setup, and its \S+ was edited/);
-    site.write('h1', SETUP_FILE, BY_HAND);
+    site.write('h1', SETUP_YAML_FILE, BY_HAND);
     assert.equal((await site.setUp()).entries.devices[0]?.user, 'admin');
   });
 });
@@ -297,7 +301,7 @@ describe('a master that was down during a setup', () => {
 it('a node that is no master candidate supplies no settings, whatever time it claims', async (t) => {
   const site = new Site(t);
   const { entries, record } = await site.setUp(FIRST_LINE);
-  site.write('h3', SETUP_FILE, BY_HAND.replace('admin', 'intruder'));
+  site.write('h3', SETUP_YAML_FILE, BY_HAND.replace('admin', 'intruder'));
   site.write('h3', BMC_PASSWORD_FILE, 'forged');
   site.write('h3', LAST_APPLIED_SETUP_FILE, JSON.stringify({ ...record, timeMs: 9_000 }));
   const again = await site.setUp();
@@ -325,7 +329,7 @@ describe('a remote node', () => {
     site.remote = ['h3'];
     await setUpWithSecrets(site);
     assert.deepEqual([listSecrets(site, 'h2'), listSecrets(site, 'h3')], [SECRETS, []]);
-    assert.equal(site.read('h3', SETUP_FILE), site.read('h1', SETUP_FILE));
+    assert.equal(site.read('h3', SETUP_YAML_FILE), site.read('h1', SETUP_YAML_FILE));
     assert.deepEqual((await site.setUp()).steps, []);
   });
 
@@ -341,17 +345,17 @@ describe('a remote node', () => {
 it('a file that was deleted on the master comes back from another node', async (t) => {
   const site = new Site(t);
   const { entries } = await site.setUp(FIRST_LINE);
-  site.remove('h1', SETUP_FILE);
+  site.remove('h1', SETUP_YAML_FILE);
   assert.deepEqual((await site.setUp()).entries, entries);
 });
 
 it('a node from another cluster gets our file, although its own is newer', async (t) => {
   const site = new Site(t);
   const { entries, record } = await site.setUp(FIRST_LINE);
-  site.write('h3', SETUP_FILE, BY_HAND);
+  site.write('h3', SETUP_YAML_FILE, BY_HAND);
   site.write('h3', LAST_APPLIED_SETUP_FILE, JSON.stringify({ ...record, cluster: 'other', timeMs: 9_000 }));
   assert.deepEqual((await site.setUp()).entries, entries);
-  for (const path of [SETUP_FILE, LAST_APPLIED_SETUP_FILE]) {
+  for (const path of [SETUP_YAML_FILE, LAST_APPLIED_SETUP_FILE]) {
     assert.equal(site.read('h3', path), site.read('h1', path));
   }
 });
@@ -359,7 +363,7 @@ it('a node from another cluster gets our file, although its own is newer', async
 it('the plan says that an edit on another node is replaced', async (t) => {
   const site = new Site(t);
   await site.setUp(FIRST_LINE);
-  site.write('h2', SETUP_FILE, BY_HAND);
+  site.write('h2', SETUP_YAML_FILE, BY_HAND);
   assert.match((await site.setUp()).outline.join(), /replace local edits of that file on h2/);
 });
 
@@ -371,7 +375,7 @@ describe('the setup of a hook', () => {
     site.down = [];
     site.write('h1', '/root/bmc', 'untried');
     await site.setUp('--nodes-only');
-    for (const path of [SETUP_FILE, LAST_APPLIED_SETUP_FILE]) {
+    for (const path of [SETUP_YAML_FILE, LAST_APPLIED_SETUP_FILE]) {
       assert.equal(site.read('h3', path), site.read('h1', path));
     }
     assert.equal(site.read('h3', BMC_PASSWORD_FILE), 'first-secret\n');
@@ -383,7 +387,7 @@ describe('the setup of a hook', () => {
     site.removed = ['h3'];
     assert.deepEqual((await site.setUp()).steps, [], 'a run by hand keeps the file of a tool');
     await site.setUp('--nodes-only');
-    assert.doesNotMatch(site.read('h2', SETUP_FILE) ?? 'h3', /h3/);
+    assert.doesNotMatch(site.read('h2', SETUP_YAML_FILE) ?? 'h3', /h3/);
     site.master = 'h2';
     const { entries, steps } = await site.setUp();
     assert.deepEqual([entries.devices[0]?.nodes, steps], [{ h1: 'b1', h2: 'b2', h4: 'b4' }, []]);
@@ -393,7 +397,7 @@ describe('the setup of a hook', () => {
     const site = new Site(t);
     await site.setUp(FIRST_LINE);
     for (const text of [BY_HAND, 'fencing: [']) {
-      site.write('h1', SETUP_FILE, text);
+      site.write('h1', SETUP_YAML_FILE, text);
       const { entries, steps } = await site.setUp('--nodes-only');
       assert.deepEqual([entries, steps], [{ devices: [] }, []]);
     }

@@ -11,7 +11,7 @@ import { LocalLogbook, removeLogbook } from '../../../src/report/logbook.ts';
 import { backUpAndReadSetupRecord } from '../../../src/setup/observe.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import { describeLogEntry } from '../../../src/state/event-texts.ts';
-import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { clearConfigOutdated, markConfigOutdated } from '../../../src/state/run-state.ts';
 import type { SetupRecord } from '../../../src/state/setup-record.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
@@ -28,7 +28,7 @@ interface Writer {
 }
 
 const WRITERS: Readonly<Record<string, Writer>> = {
-  [paths.LOGBOOK_FILE]: {
+  [paths.FAILURE_LOGBOOK_FILE]: {
     write: (env, serial) =>
       new LocalLogbook(env).replace({
         failures: [failureOf({ serial })],
@@ -55,7 +55,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
   [paths.LAST_APPLIED_SETUP_FILE]: {
     write: (env, timeMs) => {
       backUpAndReadSetupRecord(env);
-      const copies = { [paths.SETUP_FILE]: { source: paths.SETUP_FILE, hash: 'a' } };
+      const copies = { [paths.SETUP_YAML_FILE]: { source: paths.SETUP_YAML_FILE, hash: 'a' } };
       const record: SetupRecord = { cluster: 'gnt', timeMs, copies, optionNames: [], tags: [] };
       env.files.write(paths.LAST_APPLIED_SETUP_FILE, JSON.stringify(record));
     },
@@ -152,10 +152,10 @@ it('a problem with the code of a newer version counts as not known', () => {
   const env = newHost();
   for (const code of ['GNH201', 'GNH999']) {
     const publication = { source: code, untilMs: 1e15, problems: [{ code, text: '' }] };
-    env.files.put(`${paths.PROBLEMS_DIR}/${code}.json`, JSON.stringify(publication));
+    env.files.put(`${paths.REPORTED_PROBLEMS_DIR}/${code}.json`, JSON.stringify(publication));
   }
   assert.deepEqual(
-    readPublishedProblems(env).map(({ source }) => source),
+    readUnexpiredProblemFiles(env).map(({ source }) => source),
     ['GNH201'],
   );
 });

@@ -35,9 +35,11 @@ function rewriteLinks(tokens, page) {
     const target = join('docs', dirname(page), href);
     const [file] = target.split('#');
     if (!existsSync(join(PROJECT, file))) throw new Error(`docs/${page} has a dead link: ${href}`);
-    if (file.startsWith('docs/')) token.attrSet('href', href.replace('README.md', 'index.md'));
-    else if (SITE_SOURCE_URL) token.attrSet('href', `${SITE_SOURCE_URL}/${target}`);
-    else {
+    if (file.startsWith('docs/')) {
+      token.attrSet('href', href.replace('README.md', 'index.md'));
+    } else if (SITE_SOURCE_URL) {
+      token.attrSet('href', `${SITE_SOURCE_URL}/${target}`);
+    } else {
       const close = tokens.slice(index).find(({ type }) => type === 'link_close');
       const name = tokens[index + 1].content === file ? '' : `${file} `;
       Object.assign(token, { type: 'text', content: '' });

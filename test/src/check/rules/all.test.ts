@@ -8,14 +8,14 @@ import {
   ALL_CHECKS,
   evaluateChecks,
   groupResultsByCause,
-  summarizeCheckForHealth,
+  summarizeCheckForHealthStatus,
 } from '../../../../src/check/rules/all.ts';
-import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
+import { assessDrbdConfiguration } from '../../../../src/check/rules/drbd.ts';
 import type { CheckFacts, MasterOnlyFacts, ValueOrUnknown } from '../../../../src/check/rules/facts.ts';
 import type { CheckStatus } from '../../../../src/check/rules/finding.ts';
 import { assessCorosyncLinks } from '../../../../src/check/rules/links.ts';
 import { predictNodeFailureHandling, predictRecovery } from '../../../../src/check/rules/prediction.ts';
-import { EMPTY_DRBD_CIB_STATE } from '../../../../src/drbd/rules/ahead-records.ts';
+import { EMPTY_DRBD_CIB_STATE } from '../../../../src/drbd/rules/newer-data-records.ts';
 import { DRBD_HELPER_PATH } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
@@ -23,8 +23,8 @@ import { RESTORE_HOOKS_REMEDY } from '../../../../src/ganeti/hooks.ts';
 import type { NodeRequirements, UnmetRequirementsReport } from '../../../../src/ganeti/node-requirements.ts';
 import type { NodeVerifyReport } from '../../../../src/ganeti/noded.ts';
 import type { ResourceAgentInstance } from '../../../../src/pacemaker/cib.ts';
-import { withGanetiAddressesComment } from '../../../../src/pacemaker/corosync-conf.ts';
-import { setting } from '../../../../src/pacemaker/corosync-syntax.ts';
+import { updateGanetiAddressesComment } from '../../../../src/pacemaker/corosync-conf.ts';
+import { createConfSetting } from '../../../../src/pacemaker/corosync-syntax.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
 import type { SchedulerPrediction } from '../../../../src/pacemaker/scheduler.ts';
@@ -669,8 +669,8 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['a configuration of Ganeti that cannot be read', master({ drbd: undefined }), 'unknown', 'drbd'],
 ];
 
-function verdictOf(facts: CheckFacts): ReturnType<typeof summarizeCheckForHealth> {
-  return summarizeCheckForHealth({ ...facts, master: facts.master ?? MASTER }, evaluateChecks(facts));
+function verdictOf(facts: CheckFacts): ReturnType<typeof summarizeCheckForHealthStatus> {
+  return summarizeCheckForHealthStatus({ ...facts, master: facts.master ?? MASTER }, evaluateChecks(facts));
 }
 
 function recoveryWith(changes: Partial<MasterOnlyFacts>, failure: CheckFacts['schedules'][number]) {
@@ -769,7 +769,10 @@ describe('the line drbd', () => {
     const guarded = [...readiness.keys()].filter((node) => isGuarded || node !== 'b');
     const guards = new Map(guarded.map((node) => [node, 'guarded'] as const));
     const drbdRecords = { ...EMPTY_DRBD_CIB_STATE, guards, exempt };
-    const { status, text } = assessDrbd({ ...facts, master: { ...MASTER, readiness, drbd, drbdRecords } });
+    const { status, text } = assessDrbdConfiguration({
+      ...facts,
+      master: { ...MASTER, readiness, drbd, drbdRecords },
+    });
     return `${status}: ${text}`;
   }
 
@@ -846,9 +849,9 @@ describe('the line links', () => {
 
   /** Corosync reaches `b` at `PRIMARY` and `OLD`. `copied`: what Ganeti had at the last setup. */
   function assess(copied: readonly string[], secondary: string, changes: Changes = {}) {
-    const links = [setting('ring0_addr', PRIMARY), setting('ring1_addr', OLD)];
+    const links = [createConfSetting('ring0_addr', PRIMARY), createConfSetting('ring1_addr', OLD)];
     const corosyncNodes = [
-      { name: 'b', id: 2, addresses: [PRIMARY, OLD], items: withGanetiAddressesComment(links, copied) },
+      { name: 'b', id: 2, addresses: [PRIMARY, OLD], items: updateGanetiAddressesComment(links, copied) },
     ];
     const { snapshot } = { ...HEALTHY, ...changes };
     const addresses = { primaryIps: new Map([['b', PRIMARY]]), secondaryIps: new Map([['b', secondary]]) };

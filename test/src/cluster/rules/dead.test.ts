@@ -6,7 +6,7 @@ import { hasRebootedWithoutGuests, isDead } from '../../../../src/cluster/rules/
 import {
   countTolerableFailures,
   keepsQuorumWithout,
-  listNodesThatMayBeOff,
+  listNodesUnderMaintenance,
 } from '../../../../src/cluster/rules/quorum.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
 import { findOperatingMode, OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
@@ -120,10 +120,14 @@ describe('the quorum', () => {
   it('counts a node in maintenance as off, and without the tags a node in standby', () => {
     const nodes = [pacemakerNode('a'), pacemakerNode('c', { standby: true })];
     const { ganeti } = snapshotOf({ node: { tags: [MAINTENANCE_TAG] } });
-    assert.deepEqual(listNodesThatMayBeOff({ ganeti, cluster: clusterOf(STATES, { nodes }) }), ['b']);
-    assert.deepEqual(listNodesThatMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, { nodes }) }), [
-      'c',
-    ]);
-    assert.deepEqual(listNodesThatMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, 'silent') }), []);
+    assert.deepEqual(listNodesUnderMaintenance({ ganeti, cluster: clusterOf(STATES, { nodes }) }), ['b']);
+    assert.deepEqual(
+      listNodesUnderMaintenance({ ganeti: undefined, cluster: clusterOf(STATES, { nodes }) }),
+      ['c'],
+    );
+    assert.deepEqual(
+      listNodesUnderMaintenance({ ganeti: undefined, cluster: clusterOf(STATES, 'silent') }),
+      [],
+    );
   });
 });

@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  addSnapshotToFencingHistory,
   type FencingEvidence,
-  type FencingObservations,
   type FencingSnapshot,
   findFencingEvidence,
+  type LocalFencingHistory,
+  type LocallyRecordedFenceEvent,
   markNodesAliveAfterFencing,
-  type RememberedFencing,
-  updateFencingObservations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
-import { parseFencingObservations } from '../../../../src/cluster/rules/parse-observations.ts';
+import { parseLocalFencingHistory } from '../../../../src/cluster/rules/parse-observations.ts';
 
 const T0 = Date.parse('2026-05-01T10:00:00Z');
 
@@ -48,14 +48,14 @@ function snapshotOf([, ring, x, events = [], changes]: Seen): FencingSnapshot {
   };
 }
 
-function observe(previous: FencingObservations | undefined, seen: Seen): FencingObservations {
-  return updateFencingObservations(previous, snapshotOf(seen), T0 + seen[0] * 1000);
+function observe(previous: LocalFencingHistory | undefined, seen: Seen): LocalFencingHistory {
+  return addSnapshotToFencingHistory(previous, snapshotOf(seen), T0 + seen[0] * 1000);
 }
 
 function evidenceAfter(...history: readonly Seen[]): FencingEvidence {
-  let saved: FencingObservations | undefined;
+  let saved: LocalFencingHistory | undefined;
   // Between two calls of an agent, the observations are stored as JSON.
-  for (const seen of history) saved = parseFencingObservations(JSON.stringify(observe(saved, seen)));
+  for (const seen of history) saved = parseLocalFencingHistory(JSON.stringify(observe(saved, seen)));
   return findFencingEvidence(saved, 'x');
 }
 
@@ -232,13 +232,13 @@ describe('the saved observations', () => {
 
   it('can be read after a first observation without the fencing history', () =>
     assert.ok(
-      parseFencingObservations(JSON.stringify(observe(undefined, [0, 9, 'online', [], NO_HISTORY]))),
+      parseLocalFencingHistory(JSON.stringify(observe(undefined, [0, 9, 'online', [], NO_HISTORY]))),
     ));
 
   it('keep the time of a fencing after which the node has rejoined', () => {
     const history: Seen[] = [MEMBER, FENCED, [90, 18, 'online', [18]], [99, 18, 'online', [18]]];
     assert.equal(
-      history.reduce(observe, undefined as FencingObservations | undefined)?.nodes.x?.rejoinedAfterFencingMs,
+      history.reduce(observe, undefined as LocalFencingHistory | undefined)?.nodes.x?.rejoinedAfterFencingMs,
       T0 + 20_000,
     );
   });
@@ -273,7 +273,7 @@ describe('the saved observations', () => {
     '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e"}]}}}',
   ]) {
     it(`are not read from ${text === '' ? 'an empty file' : text}`, () => {
-      assert.equal(parseFencingObservations(text), undefined);
+      assert.equal(parseLocalFencingHistory(text), undefined);
     });
   }
 });
@@ -290,14 +290,14 @@ it('unobserved changes of the ring do not matter for a remote node, which is not
   assert.equal(evidenceAfter(member, [200, 22, 'offline', [30], remote(false)]).kind, 'proof');
 });
 
-const off = (id: string, firstSeenMs: number): RememberedFencing => ({
+const off = (id: string, firstSeenMs: number): LocallyRecordedFenceEvent => ({
   id,
   action: 'off',
   firstSeenMs,
   wasObserved: true,
   goneSince: true,
 });
-const memory = (...events: readonly RememberedFencing[]): FencingObservations => ({
+const memory = (...events: readonly LocallyRecordedFenceEvent[]): LocalFencingHistory => ({
   version: 1,
   atMs: 90,
   nodes: { h2: { member: false, olderEvents: [], events }, h3: { member: false, olderEvents: [], events } },

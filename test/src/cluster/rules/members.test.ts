@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  findHealthySinceMs,
-  type HealthySinceRecord,
-  isHealthy,
-  updateHealthySince,
+  findNodeHealthySinceMs,
+  isNodeHealthyMember,
+  type NodeHealthySinceTimes,
+  updateNodeHealthySinceTimes,
 } from '../../../../src/cluster/rules/members.ts';
 import { type StateText, stateOf } from './small-snapshot.ts';
 
@@ -30,44 +30,44 @@ describe('the health of a node', () => {
   ];
   for (const [title, state, isExpectedHealthy] of cases) {
     it(`${title}: ${isExpectedHealthy ? 'healthy' : 'not healthy'}`, () => {
-      assert.equal(isHealthy(stateOf('c', state)), isExpectedHealthy);
+      assert.equal(isNodeHealthyMember(stateOf('c', state)), isExpectedHealthy);
     });
   }
 
   it('a member without any reason in its state does not count as healthy', () => {
-    assert.equal(isHealthy({ ...stateOf('c', 'member online'), pacemaker: undefined }), false);
+    assert.equal(isNodeHealthyMember({ ...stateOf('c', 'member online'), pacemaker: undefined }), false);
   });
 });
 
 const HEALTHY = ['a'];
 
-function observe(previous: HealthySinceRecord | undefined, atMs: number, ring = 8): HealthySinceRecord {
-  return updateHealthySince(previous, HEALTHY, ring, atMs);
+function observe(previous: NodeHealthySinceTimes | undefined, atMs: number, ring = 8): NodeHealthySinceTimes {
+  return updateNodeHealthySinceTimes(previous, HEALTHY, ring, atMs);
 }
 
 it('an unchanged condition counts from the first observation', () => {
   const last = observe(observe(observe(undefined, 1_000), 21_000), 41_000);
-  assert.equal(findHealthySinceMs(last, 'a'), 1_000);
-  assert.equal(findHealthySinceMs(last, 'b'), undefined);
+  assert.equal(findNodeHealthySinceMs(last, 'a'), 1_000);
+  assert.equal(findNodeHealthySinceMs(last, 'b'), undefined);
 });
 
-const breaks: readonly [string, (first: HealthySinceRecord) => HealthySinceRecord][] = [
+const breaks: readonly [string, (first: NodeHealthySinceTimes) => NodeHealthySinceTimes][] = [
   ['a node joined or left', (first) => observe(first, 21_000, 12)],
   [
     'the ring number was unknown in between',
-    (first) => observe(updateHealthySince(first, HEALTHY, undefined, 11_000), 21_000),
+    (first) => observe(updateNodeHealthySinceTimes(first, HEALTHY, undefined, 11_000), 21_000),
   ],
   ['the cluster was not observed for more than three minutes', (first) => observe(first, 201_001)],
   ['the clock was set back', (first) => observe(observe(first, 500), 1_500)],
   [
     'the node was not healthy in between',
-    (first) => observe(updateHealthySince(first, [], 8, 11_000), 21_000),
+    (first) => observe(updateNodeHealthySinceTimes(first, [], 8, 11_000), 21_000),
   ],
 ];
 for (const [title, observeAgain] of breaks) {
   it(`the time of a condition starts again if ${title}`, () => {
     const last = observeAgain(observe(undefined, 1_000));
-    assert.notEqual(findHealthySinceMs(last, 'a'), 1_000);
-    assert.ok((findHealthySinceMs(last, 'a') ?? Number.POSITIVE_INFINITY) <= last.atMs);
+    assert.notEqual(findNodeHealthySinceMs(last, 'a'), 1_000);
+    assert.ok((findNodeHealthySinceMs(last, 'a') ?? Number.POSITIVE_INFINITY) <= last.atMs);
   });
 }

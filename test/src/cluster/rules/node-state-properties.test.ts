@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  type FencingObservations,
-  type RememberedFencing,
-  updateFencingObservations,
+  addSnapshotToFencingHistory,
+  type LocalFencingHistory,
+  type LocallyRecordedFenceEvent,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
 import { type CrmMonNode, determineNodeStates } from '../../../../src/cluster/rules/node-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
@@ -121,7 +121,7 @@ function hasQuorum(world: World): boolean {
   return members(world).length * 2 > world.nodes.length;
 }
 
-type Observe = typeof updateFencingObservations;
+type Observe = typeof addSnapshotToFencingHistory;
 
 /** What a host does differently from a correct one when it observes the cluster. */
 interface Observer {
@@ -146,8 +146,8 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
 const anyHistory = fc.array(fc.record({ step: anyStep, isObserved: fc.boolean() }), { maxLength: 25 });
 
 /** Returns a host that keeps its observations. Each call observes the world, and returns each node's state. */
-function hostIn(world: World, { observe = updateFencingObservations, membersOf = members }: Observer) {
-  let observations: FencingObservations | undefined;
+function hostIn(world: World, { observe = addSnapshotToFencingHistory, membersOf = members }: Observer) {
+  let observations: LocalFencingHistory | undefined;
   return () => {
     const nodes = crmMonNodes(world);
     const state = { ...HEALTHY_CLUSTER, quorum: hasQuorum(world), nodes, fenceEvents: world.history };
@@ -211,8 +211,8 @@ function holds<T>(details: fc.RunDetails<T>): void {
 }
 
 function withEvents(
-  memory: FencingObservations,
-  change: (events: readonly RememberedFencing[]) => RememberedFencing[],
+  memory: LocalFencingHistory,
+  change: (events: readonly LocallyRecordedFenceEvent[]) => LocallyRecordedFenceEvent[],
 ) {
   const nodes = Object.entries(memory.nodes).map(
     ([name, nodeObservations]) =>
@@ -221,7 +221,7 @@ function withEvents(
   return { ...memory, nodes: Object.fromEntries(nodes) };
 }
 
-function wasObserved(memory: FencingObservations): FencingObservations {
+function wasObserved(memory: LocalFencingHistory): LocalFencingHistory {
   return withEvents(memory, (events) => events.map((event) => ({ ...event, wasObserved: true })));
 }
 
@@ -232,7 +232,7 @@ describe('after any history of a cluster', () => {
 
   it('a node is called fenced only if it was fenced, even if the ring number is unknown', () => {
     const observe: Observe = (old, seen, nowMs) =>
-      updateFencingObservations(old, { ...seen, ring: undefined }, nowMs);
+      addSnapshotToFencingHistory(old, { ...seen, ring: undefined }, nowMs);
     holds(neverFalselyFenced({ observe }));
   });
 
@@ -244,13 +244,13 @@ describe('after any history of a cluster', () => {
 describe('these properties fail for a host', () => {
   it('that accepts every successful fencing in the history as proof', () => {
     const observe: Observe = (_old, seen, nowMs) =>
-      wasObserved(updateFencingObservations(undefined, seen, nowMs));
+      wasObserved(addSnapshotToFencingHistory(undefined, seen, nowMs));
     assert.ok(neverFalselyFenced({ observe }).failed);
   });
 
   it('that ignores unobserved intervals', () => {
     const observe: Observe = (old, seen, nowMs) => {
-      const next = updateFencingObservations(old, seen, nowMs);
+      const next = addSnapshotToFencingHistory(old, seen, nowMs);
       return old === undefined ? next : wasObserved(next);
     };
     assert.ok(neverFalselyFenced({ observe }).failed);
@@ -258,8 +258,9 @@ describe('these properties fail for a host', () => {
 
   it('that forgets a proof when the fencing history is cleared', () => {
     const observe: Observe = (old, seen, nowMs) => {
-      const isListed = ({ id }: RememberedFencing) => seen.fenceEvents.some((event) => event.id === id);
-      return withEvents(updateFencingObservations(old, seen, nowMs), (events) => events.filter(isListed));
+      const isListed = ({ id }: LocallyRecordedFenceEvent) =>
+        seen.fenceEvents.some((event) => event.id === id);
+      return withEvents(addSnapshotToFencingHistory(old, seen, nowMs), (events) => events.filter(isListed));
     };
     assert.ok(alwaysRecognised({ observe }).failed);
   });

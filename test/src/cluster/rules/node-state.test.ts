@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { collectNodeStateEvidence } from '../../../../src/cluster/rules/evidence.ts';
-import { updateFencingObservations } from '../../../../src/cluster/rules/fencing-proof.ts';
+import { addSnapshotToFencingHistory } from '../../../../src/cluster/rules/fencing-proof.ts';
 import {
-  type ClusterFacts,
+  type ClusterWideNodeStateFacts,
   collectNodeFacts,
   determineNodeState,
   determineNodeStates,
@@ -55,9 +55,9 @@ async function inputFrom(recording: string, scene: Scene = {}): Promise<NodeStat
   };
   const before =
     fencing === 'unobserved'
-      ? updateFencingObservations(undefined, snapshot, nowMs)
-      : updateFencingObservations(
-          updateFencingObservations(undefined, healthy, nowMs - 120_000),
+      ? addSnapshotToFencingHistory(undefined, snapshot, nowMs)
+      : addSnapshotToFencingHistory(
+          addSnapshotToFencingHistory(undefined, healthy, nowMs - 120_000),
           healthy,
           nowMs - 10_000,
         );
@@ -67,7 +67,7 @@ async function inputFrom(recording: string, scene: Scene = {}): Promise<NodeStat
     names: mapGanetiToPacemakerNames(state.nodes, GANETI).byGaneti,
     cluster: { kind: 'ok', value: state },
     corosyncMembers,
-    observations: updateFencingObservations(before, { ...snapshot, notifiedFenced }, nowMs),
+    observations: addSnapshotToFencingHistory(before, { ...snapshot, notifiedFenced }, nowMs),
     notifiedFenced,
     simulatedUnproven,
   };
@@ -150,7 +150,7 @@ function provenBy(...actions: readonly string[]): Partial<NodeFacts> {
 
 const PROOF = provenBy('off');
 
-type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterFacts['value']>?];
+type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterWideNodeStateFacts['value']>?];
 
 function table(title: string, base: Partial<NodeFacts>, cases: readonly Case[]): void {
   describe(title, () => {

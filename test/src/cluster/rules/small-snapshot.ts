@@ -3,7 +3,7 @@
 import { type ClusterNode, toClusterNodes } from '../../../../src/cluster/rules/node.ts';
 import type {
   NodeStateName,
-  NodeStateReasonName,
+  NodeStateReasonId,
   ObservedNodeState,
 } from '../../../../src/cluster/rules/node-state.ts';
 import {
@@ -49,7 +49,7 @@ const WITHOUT_ENTRY = ['no-cluster-state', 'not-mapped', 'ambiguous-name', 'not-
 
 /** Pacemaker's flags follow from the rules. */
 export function stateOf(node: string, text: StateText): ClusterNode {
-  const [state = 'unknown', ...rules] = text.split(' ') as [NodeStateName, ...NodeStateReasonName[]];
+  const [state = 'unknown', ...rules] = text.split(' ') as [NodeStateName, ...NodeStateReasonId[]];
   const entry = pacemakerNode(node, {
     type: rules.includes('not-a-cluster-node') ? 'guest' : 'member',
     online: rules.includes('online'),

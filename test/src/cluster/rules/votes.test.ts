@@ -4,17 +4,17 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  canWinVote,
-  checkPeerAgreement,
+  checkPeersAgreeOnMaster,
   describeVotesForOtherMaster,
   explainSilentConfd,
   findNewerConfigurations,
+  hasEnoughNodesForMasterVote,
   isMasterPossiblyReplaced,
   isOfflineInNewerConfig,
   listOtherOnlineCandidates,
   listReportedMasters,
-  type PeerAgreement,
-  type PeerAgreementInput,
+  type PeerAgreementOnMaster,
+  type PeerAgreementOnMasterFacts,
   type PeerConfdAnswer,
 } from '../../../../src/cluster/rules/votes.ts';
 import type { ConfdMasterAnswer } from '../../../../src/ganeti/confd.ts';
@@ -37,14 +37,19 @@ function noReply(peer: string): PeerConfdAnswer {
 /** Returns the result for h1. By default its ssconf names h1 as master, and its configuration has serial 10. */
 function state(
   peerAnswers: readonly PeerConfdAnswer[],
-  changes: Partial<PeerAgreementInput> = {},
-): PeerAgreement {
-  return checkPeerAgreement({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...changes });
+  changes: Partial<PeerAgreementOnMasterFacts> = {},
+): PeerAgreementOnMaster {
+  return checkPeersAgreeOnMaster({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...changes });
 }
 
 describe('the master that ssconf names', () => {
   const NO_SERIAL = { mySerial: undefined };
-  const cases: readonly [PeerAgreement['kind'], string, PeerConfdAnswer[], Partial<PeerAgreementInput>?][] = [
+  const cases: readonly [
+    PeerAgreementOnMaster['kind'],
+    string,
+    PeerConfdAnswer[],
+    Partial<PeerAgreementOnMasterFacts>?,
+  ][] = [
     ['confirmed', 'all candidates name it', [vote('h2', ME, 10), vote('h3', ME, 10)]],
     ['contradicted', 'one serial is newer', [vote('h2', 'h2', 11), vote('h3', ME, 10), vote('h4', ME, 10)]],
     ['undecided', 'a majority with older serials disagrees', [vote('h2', 'h3', 9), vote('h3', 'h3', 9)]],
@@ -238,7 +243,7 @@ describe('newer configurations', () => {
 });
 
 it("Ganeti's own vote can be won only by more than half of all nodes", () => {
-  const needed = (all: number) => [1, 2, 3, 4, 5].find((living) => canWinVote(all, living));
+  const needed = (all: number) => [1, 2, 3, 4, 5].find((living) => hasEnoughNodesForMasterVote(all, living));
   assert.deepEqual([1, 2, 3, 4, 5].map(needed), [1, 2, 2, 3, 3]);
 });
 

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  type FencingObservations,
+  addSnapshotToFencingHistory,
   findFencingEvidence,
-  updateFencingObservations,
+  type LocalFencingHistory,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
-import { parseFencingObservations } from '../../../../src/cluster/rules/parse-observations.ts';
+import { parseLocalFencingHistory } from '../../../../src/cluster/rules/parse-observations.ts';
 import {
   assessWatchdogOfAbsentNode,
   explainUnprovenWatchdogFencing,
@@ -29,15 +29,15 @@ function evidenceAfter(
     [1_000, node, [{ ...event, status: 'pending' }]],
     [endMs, { expectedUp: false }, [{ ...event, status: 'success', completedMs: endMs, delegate }]],
   ] as const;
-  let memory: FencingObservations | undefined;
+  let memory: LocalFencingHistory | undefined;
   for (const [nowMs, flags, fenceEvents] of steps) {
     const nodes = [{ name: 'b', online: false, pending: false, ...flags }];
     const snapshot = { nodes, fenceEvents, fenceHistoryKnown: true, ring: 8, watchdogSeconds: 30 };
     const notifiedFenced = isNotified && nowMs === endMs ? ['b'] : [];
     const brokenWatchdogs = [node.isWatchdogBroken ? 'b' : 'a'];
-    memory = parseFencingObservations(
+    memory = parseLocalFencingHistory(
       JSON.stringify(
-        updateFencingObservations(memory, { ...snapshot, notifiedFenced, brokenWatchdogs }, nowMs),
+        addSnapshotToFencingHistory(memory, { ...snapshot, notifiedFenced, brokenWatchdogs }, nowMs),
       ),
     );
   }
@@ -69,7 +69,7 @@ describe('with a watchdog, a fencing', () => {
     const evidenceAt = (ringAgeMs: number): string => {
       const common = { fenceHistoryKnown: true, watchdogSeconds: 30 };
       const node = { name: 'b', online: true, pending: false, expectedUp: true };
-      const before = updateFencingObservations(
+      const before = addSnapshotToFencingHistory(
         undefined,
         { ...common, nodes: [node], fenceEvents: [], ring: 8 },
         0,
@@ -77,7 +77,7 @@ describe('with a watchdog, a fencing', () => {
       const event = { id: '1', target: 'b', action: 'off', status: 'success', completedMs: 600_000 };
       const gone = { nodes: [{ ...node, online: false, expectedUp: false }], corosyncMembers: ['a'] };
       const fenced = { ...common, ...gone, fenceEvents: [event], notifiedFenced: ['b'], ring: 12, ringAgeMs };
-      return findFencingEvidence(updateFencingObservations(before, fenced, 600_000), 'b').kind;
+      return findFencingEvidence(addSnapshotToFencingHistory(before, fenced, 600_000), 'b').kind;
     };
     assert.deepEqual([3_000, 31_000].map(evidenceAt), ['proof', 'not-observed']);
   });

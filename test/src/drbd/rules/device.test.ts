@@ -9,8 +9,8 @@ import {
 } from '../../../../src/drbd/rules/connection-history.ts';
 import {
   hasPeerAddress,
-  isAheadOfPeer,
   isInSync,
+  mayHaveNewerDataThanPeer,
   parseDevices,
   parseSettings,
 } from '../../../../src/drbd/rules/device.ts';
@@ -43,16 +43,16 @@ describe('/proc/drbd', () => {
     ['a primary in sync', 'primary', false],
   ] as const) {
     it(`shows that ${title} is ${expected ? '' : 'not '}ahead`, () =>
-      assert.equal(isAheadOfPeer(deviceOf(state)), expected));
+      assert.equal(mayHaveNewerDataThanPeer(deviceOf(state)), expected));
   }
 
   it('shows that a copy which is not up to date is neither ahead nor in sync', () => {
-    assert.equal(isAheadOfPeer({ ...deviceOf('alone'), disk: 'Inconsistent' }), false);
+    assert.equal(mayHaveNewerDataThanPeer({ ...deviceOf('alone'), disk: 'Inconsistent' }), false);
     assert.equal(isInSync(deviceOf('target')), false);
   });
 
   it('shows that a primary is ahead as soon as the disk of its peer fails', () =>
-    assert.ok(isAheadOfPeer({ ...deviceOf('primary'), peerDisk: 'Failed' })));
+    assert.ok(mayHaveNewerDataThanPeer({ ...deviceOf('primary'), peerDisk: 'Failed' })));
 
   it('has the progress of a resync that has just begun', () =>
     assert.equal(parseDevices(formatDevice('source').replace('12.5', ' 2.5'))[0]?.percent, 2.5));

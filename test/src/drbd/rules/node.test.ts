@@ -2,18 +2,18 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { AheadRecord } from '../../../../src/drbd/rules/ahead-records.ts';
+import type { NewerDataRecord } from '../../../../src/drbd/rules/newer-data-records.ts';
 import {
+  computePendingNewerDataRecords,
   type DrbdNodeFacts,
   decideFencePeerVerdict,
   findWriteGuardedVolumes,
   isAwaitingFencePeerVerdict,
   type LocalDevice,
-  listAheadRecordsToStore,
-  listObsoleteAheadRecords,
-  listOwnAheadRecords,
+  listNewerDataRecordsToStore,
+  listObsoleteNewerDataRecords,
+  listOwnNewerDataRecords,
   listRecordsBlockingPromotion,
-  listUnrecordedWrites,
   type WriteGuardedVolumes,
 } from '../../../../src/drbd/rules/node.ts';
 import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
@@ -29,7 +29,7 @@ function ownDevice(state: DeviceState, given: Partial<LocalDevice> = {}): LocalD
 /** `unrecordedMs`: since when the node remembers writes without a record. */
 function factsOf(
   state: DeviceState | 'gone',
-  ahead: readonly AheadRecord[],
+  ahead: readonly NewerDataRecord[],
   unrecordedMs?: number,
 ): DrbdNodeFacts {
   return {
@@ -184,7 +184,9 @@ describe('writes without a record', () => {
     ['are noted although the other copy is ahead, too', 'alone', [aheadOn('b')], undefined, NOW_MS],
     ['stay given up after a boot', 'gone', [aheadOn('a', true)], EARLIER_MS, undefined],
   ] as const) {
-    it(title, () => assert.equal(listUnrecordedWrites(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs));
+    it(title, () =>
+      assert.equal(computePendingNewerDataRecords(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs),
+    );
   }
 });
 
@@ -196,7 +198,7 @@ describe('the record that is due', () => {
   ] as const) {
     it(title, () => {
       const facts = factsOf('suspended', ahead, unrecordedMs);
-      assert.deepEqual(listAheadRecordsToStore(facts, facts.devices), [{ ...aheadOn('a'), sinceMs }]);
+      assert.deepEqual(listNewerDataRecordsToStore(facts, facts.devices), [{ ...aheadOn('a'), sinceMs }]);
     });
   }
 });
@@ -225,7 +227,7 @@ describe('a record', () => {
     ['stays if only another volume is in sync', 'primary', aheadOn('a', false, 'other'), false],
   ] as const) {
     it(title, () =>
-      assert.deepEqual(listObsoleteAheadRecords(factsOf(state, [record])), isObsolete ? [record] : []),
+      assert.deepEqual(listObsoleteNewerDataRecords(factsOf(state, [record])), isObsolete ? [record] : []),
     );
   }
 });
@@ -248,7 +250,7 @@ describe('while Pacemaker is stopped, a node', () => {
   ] as const) {
     it(title, () => {
       assert.deepEqual(
-        listOwnAheadRecords({ ...factsOf('gone', RECORDS), devices }),
+        listOwnNewerDataRecords({ ...factsOf('gone', RECORDS), devices }),
         hasOwn ? { [VOLUME]: SINCE_MS } : {},
       );
       assert.deepEqual(listRecordsBlockingPromotion('a', devices, RECORDS), hasRival ? [RIVAL] : []);
@@ -259,7 +261,7 @@ describe('while Pacemaker is stopped, a node', () => {
 it('writes that were given up stay so after a boot, also beside the device of another volume', () => {
   const devices = [ownDevice('primary', { volume: 'other' })];
   assert.deepEqual(
-    listUnrecordedWrites({ ...factsOf('gone', [aheadOn('a', true)], EARLIER_MS), devices }),
+    computePendingNewerDataRecords({ ...factsOf('gone', [aheadOn('a', true)], EARLIER_MS), devices }),
     {},
   );
 });

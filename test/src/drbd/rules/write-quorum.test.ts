@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findWhyNoWriteQuorum, hasMajority } from '../../../../src/drbd/rules/write-quorum.ts';
+import { explainMissingCibWriteQuorum, hasMajorityOfNodes } from '../../../../src/drbd/rules/write-quorum.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/offline-node.ts';
 import { clusterStateOf } from '../../cluster/rules/small-snapshot.ts';
 
@@ -71,7 +71,7 @@ describe('the authority to store a record', () => {
         attributes: {},
         ...NODES[kind],
       }));
-      const found = findWhyNoWriteQuorum({
+      const found = explainMissingCibWriteQuorum({
         state: { ...HEALTHY_CLUSTER, dc: 'n0', fenceEvents: [], nodes, quorum: lacksQuorum !== 'pacemaker' },
         hasQuorum: lacksQuorum !== 'corosync',
         members: nodes.filter(({ isMember }) => isMember).map(({ name }) => name),
@@ -85,4 +85,5 @@ describe('the authority to store a record', () => {
   }
 });
 
-it('all members that are online count for the majority', () => assert.ok(hasMajority(clusterStateOf())));
+it('all members that are online count for the majority', () =>
+  assert.ok(hasMajorityOfNodes(clusterStateOf())));

@@ -6,7 +6,7 @@ import { markMasterUnreachable } from '../../../../src/health/rules/health.ts';
 import { formatProblem, type Problem } from '../../../../src/problems/problem.ts';
 import { advise } from '../../../../src/problems/remedy.ts';
 import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
-import type { PublishedProblems } from '../../../../src/state/problems.ts';
+import type { ProblemFileContent } from '../../../../src/state/problems.ts';
 import { IDLE_REPAIR_STATE, type RepairState } from '../../../../src/state/repair-state.ts';
 import { NOW, type SnapshotChanges } from '../../cluster/rules/small-snapshot.ts';
 import { clusterView, type Given, lineOf } from '../../monitoring/views.ts';
@@ -24,7 +24,7 @@ const repairsOf = (given: Partial<RepairState>): RepairState => ({
   ...given,
 });
 
-function said(source: string, ...problems: readonly Problem[]): PublishedProblems {
+function said(source: string, ...problems: readonly Problem[]): ProblemFileContent {
   return { source, untilMs: 0, problems };
 }
 

@@ -7,18 +7,18 @@ import { planIncidentClosure } from '../../../../src/incidents/rules/ending.ts';
 import type { ReportedFaults } from '../../../../src/incidents/rules/faults.ts';
 import {
   findUnfixedFaults,
-  formatFinalTag,
+  formatEndedIncidentTag,
   formatIncidentId,
-  formatOpenTag,
+  formatOpenIncidentTag,
 } from '../../../../src/state/incident-tags.ts';
 import { MAINTENANCE_TAG, WAS_DRAINED_TAG } from '../../../../src/state/maintenance-tags.ts';
 
 const DISK = formatIncidentId('1'.repeat(40), 'evacuate');
 const BRIDGE = formatIncidentId('2'.repeat(40), 'live-repair');
-const FAILED = formatFinalTag('repairfailed', DISK);
-const CANCELED = formatFinalTag('repaircanceled', DISK);
-const MENDED = formatFinalTag('repairready', BRIDGE);
-const RUNNING = formatOpenTag({ uuid: BRIDGE, action: 'live-repair', since: 1 });
+const FAILED = formatEndedIncidentTag('repairfailed', DISK);
+const CANCELED = formatEndedIncidentTag('repaircanceled', DISK);
+const MENDED = formatEndedIncidentTag('repairready', BRIDGE);
+const RUNNING = formatOpenIncidentTag({ uuid: BRIDGE, action: 'live-repair', since: 1 });
 
 const WELL: ReportedFaults = { kind: 'answered', reports: [], problems: [], healthy: [] };
 const FAULTY: ReportedFaults = {

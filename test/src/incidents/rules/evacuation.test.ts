@@ -2,9 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { decideIncidents, type IncidentFacts } from '../../../../src/incidents/rules/plan.ts';
+import { decideNextIncidentSteps, type IncidentFacts } from '../../../../src/incidents/rules/plan.ts';
 import type { RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
-import { type FaultReport, formatIncidentId, formatOpenTag } from '../../../../src/state/incident-tags.ts';
+import {
+  type FaultReport,
+  formatIncidentId,
+  formatOpenIncidentTag,
+} from '../../../../src/state/incident-tags.ts';
 import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { clusterOf, instance, NOW, passOf } from '../../repair/small-cluster.ts';
 
@@ -30,7 +34,7 @@ function decide({ reports, nodes, instances = [], failing = [], healthy = ['n2']
   const byNode = <Value>(of: (name: string) => Value) => new Map(names.map((name) => [name, of(name)]));
   const all = byNode((name): RepairNode => ({ name, group: 'a', state: 'online', ...nodes?.[name] }));
   const pass = passOf(clusterOf([]));
-  const step = decideIncidents(
+  const step = decideNextIncidentSteps(
     { ...pass, facts: { ...pass.facts, nodes: all, instances }, living: names },
     {
       master: 'n5',
@@ -84,7 +88,7 @@ table('a node', [
 
 const LOST = { n1: fault('nfs', 'fence') };
 
-const TAGGED = { n1: { tags: [formatOpenTag({ uuid: ID, action: 'fence', since: NOW })] } };
+const TAGGED = { n1: { tags: [formatOpenIncidentTag({ uuid: ID, action: 'fence', since: NOW })] } };
 
 const mirrored = instance('db', { template: 'drbd', primary: 'n2', secondary: 'n1' });
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  decideIncidents,
+  decideNextIncidentSteps,
   formatRepairCommandId,
   type IncidentDecision,
   type IncidentFacts,
@@ -13,8 +13,8 @@ import type { NodeGuestsReport } from '../../../../src/instances/facts.ts';
 import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
   type FaultReport,
-  formatFinalTag,
-  formatOpenTag,
+  formatEndedIncidentTag,
+  formatOpenIncidentTag,
   type IncidentAction,
 } from '../../../../src/state/incident-tags.ts';
 import { situationWith } from '../../permissions/situations.ts';
@@ -24,7 +24,8 @@ const ID = '0f9c6a52-1111-8222-8333-444455556666';
 const OTHER_ID = ID.replace('0', '1');
 const SINCE = NOW - 60;
 
-const open = (action: IncidentAction, uuid = ID): string => formatOpenTag({ uuid, action, since: SINCE });
+const open = (action: IncidentAction, uuid = ID): string =>
+  formatOpenIncidentTag({ uuid, action, since: SINCE });
 
 const report = (action: IncidentAction, given: Partial<FaultReport> = {}): FaultReport => ({
   uuid: ID,
@@ -82,7 +83,7 @@ function decideFor(given: Given): IncidentDecision | undefined {
     instancesSnapshot: { ...instancesSnapshot, answers, instances: known },
     tagging: new Set(tagging),
   };
-  return decideIncidents(pass, {
+  return decideNextIncidentSteps(pass, {
     master: 'h3.lab.test',
     reports,
     commands,
@@ -98,10 +99,10 @@ function stepOf(given: Given): unknown {
   return [step.outcome, step.flag, step.set, step.remove].filter((part) => part !== undefined);
 }
 
-const READY = formatFinalTag('repairready', ID);
-const FAILED = formatFinalTag('repairfailed', ID);
-const CANCELED = formatFinalTag('repaircanceled', ID);
-const STARTED = (action: IncidentAction): string => formatOpenTag({ uuid: ID, action, since: NOW });
+const READY = formatEndedIncidentTag('repairready', ID);
+const FAILED = formatEndedIncidentTag('repairfailed', ID);
+const CANCELED = formatEndedIncidentTag('repaircanceled', ID);
+const STARTED = (action: IncidentAction): string => formatOpenIncidentTag({ uuid: ID, action, since: NOW });
 const WEB = instance('web1', { primary: 'h2.lab.test' });
 
 // Scenarios show the usual course of incidents. These are the rare cases.

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Guest, GuestActivity, UnusableDrbdCopy } from '../../../../src/instances/facts.ts';
+import type { Guest, GuestProcessState, UnusableDrbdCopy } from '../../../../src/instances/facts.ts';
 import {
   findGuestOperationRisk,
   findOperationRiskWithoutPacemaker,
@@ -21,7 +21,7 @@ const START: GuestOperationFacts = {
   skipsPrimary: false,
 };
 
-const on = (node: string, activity: GuestActivity): Guest => ({ node, activity, detail: activity });
+const on = (node: string, activity: GuestProcessState): Guest => ({ node, activity, detail: activity });
 
 const badOn = (node: string, kind: UnusableDrbdCopy['kind'] = 'outdated') =>
   ({ mirror: 'behind', badCopies: [{ node, kind, sinceMs: 0 }] }) as const;

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { startInstanceIfAdminUp } from '../../../../src/ganeti/job-preconditions.ts';
 import {
-  decideIfOpcodeNeedsCheck,
+  decideIfOpcodeNeedsSafetyCheck,
   type InstanceHookDecision,
   type InstanceHookFacts,
 } from '../../../../src/instances/rules/instance-hook.ts';
@@ -60,7 +60,7 @@ describe('the instance hook', () => {
   for (const [decision, cases] of Object.entries(CASES)) {
     for (const [title, facts] of Object.entries(cases)) {
       it(`decides "${decision}" for ${title}`, () => {
-        assert.equal(decideIfOpcodeNeedsCheck({ ...FACTS, ...facts }), decision);
+        assert.equal(decideIfOpcodeNeedsSafetyCheck({ ...FACTS, ...facts }), decision);
       });
     }
   }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { MAINTD_REASON_TRAIL_TEXT } from '../../../../src/ganeti/job-preconditions.ts';
-import type { GuestActivity } from '../../../../src/instances/facts.ts';
+import type { GuestProcessState } from '../../../../src/instances/facts.ts';
 import {
   findJobThatLeftGuestPaused,
   isRunningOnlyOnPrimary,
@@ -29,7 +29,7 @@ for (const [title, job, counts] of [
   });
 }
 
-const on = (node: string, activity: GuestActivity) => ({ node, activity, detail: activity });
+const on = (node: string, activity: GuestProcessState) => ({ node, activity, detail: activity });
 
 for (const [title, guests, haveAllAnswered, isAtHome] of [
   ['a guest that runs on its primary node is at home', [on('a', 'running')], false, true],

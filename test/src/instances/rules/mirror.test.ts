@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { EMPTY_DRBD_CIB_STATE } from '../../../../src/drbd/rules/ahead-records.ts';
 import {
   markConnectionsLost,
   updateConnectionHistories,
 } from '../../../../src/drbd/rules/connection-history.ts';
+import { EMPTY_DRBD_CIB_STATE } from '../../../../src/drbd/rules/newer-data-records.ts';
 import type {
   DrbdDiskStateOnNode,
   NodeGuestsReport,

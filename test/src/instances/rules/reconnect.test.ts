@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { UnusableDrbdCopy } from '../../../../src/instances/facts.ts';
 import {
-  decideMirrorJob,
-  findRetryDelayMs,
+  chooseJobToReconnectMirror,
+  computeJobRetryBackoffMs,
   type MirrorJobFacts,
   type ReconcileJobKind,
 } from '../../../../src/instances/rules/reconnect.ts';
@@ -90,7 +90,7 @@ const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileJobKi
 
 describe('a mirror', () => {
   for (const [title, given, expected] of CASES) {
-    it(title, () => assert.equal(decideMirrorJob({ ...WELL, ...given }), expected));
+    it(title, () => assert.equal(chooseJobToReconnectMirror({ ...WELL, ...given }), expected));
   }
 });
 
@@ -110,7 +110,7 @@ describe('the next job waits', () => {
       const earlier = agesSeconds.map((age) =>
         instanceJob({ status: 'failed', endedMs: NOW_MS - age * 1_000 }),
       );
-      assert.equal(findRetryDelayMs(earlier, NOW_MS), waitSeconds * 1_000);
+      assert.equal(computeJobRetryBackoffMs(earlier, NOW_MS), waitSeconds * 1_000);
     });
   }
 });

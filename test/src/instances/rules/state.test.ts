@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { GuestActivity, InstanceState } from '../../../../src/instances/facts.ts';
+import type { GuestProcessState, InstanceState } from '../../../../src/instances/facts.ts';
 import {
   decideInstanceState,
   type InstanceStateFacts,
-  toGuestActivity,
+  toGuestProcessState,
 } from '../../../../src/instances/rules/state.ts';
 import { ACTIVITIES, type Described, ON_DRBD, type Said, sightingOf } from '../sightings.ts';
 
@@ -168,7 +168,7 @@ describe('for all answers of three nodes:', () => {
     });
   }
 
-  const isIdle = ({ activity }: { activity: GuestActivity }) =>
+  const isIdle = ({ activity }: { activity: GuestProcessState }) =>
     activity === 'receiving' || activity === 'sent';
   const remedyOf = (state: InstanceState) => (state.kind === 'interrupted' ? state.remedy : undefined);
 
@@ -225,7 +225,7 @@ describe('a QEMU', () => {
     ['io-error', undefined, 'paused'],
   ] as const) {
     it(`with the status ${status} and ${migration ?? 'no'} migration is ${activity}`, () => {
-      assert.equal(toGuestActivity({ name: 'web', status, migration, hasRuntime: true }), activity);
+      assert.equal(toGuestProcessState({ name: 'web', status, migration, hasRuntime: true }), activity);
     });
   }
 });

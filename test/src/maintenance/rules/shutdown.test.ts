@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseDevices } from '../../../../src/drbd/rules/device.ts';
-import { listDisconnectableMinors } from '../../../../src/maintenance/rules/shutdown.ts';
+import { listDrbdMinorsSafeToDisconnect } from '../../../../src/maintenance/rules/shutdown.ts';
 
 test('a node that goes down leaves a mirror only if the guest runs elsewhere, on a good disk', () => {
   const procDrbd = `version: 8.4.11 (api:1/proto:86-101)
@@ -17,5 +17,5 @@ test('a node that goes down leaves a mirror only if the guest runs elsewhere, on
  6: cs:Unconfigured
 12: cs:SyncTarget ro:Secondary/Primary ds:Inconsistent/UpToDate C r-----
 `;
-  assert.deepEqual(listDisconnectableMinors(parseDevices(procDrbd)), [0, 12]);
+  assert.deepEqual(listDrbdMinorsSafeToDisconnect(parseDevices(procDrbd)), [0, 12]);
 });

@@ -8,7 +8,7 @@ import type { InstanceMaintenanceFacts, MaintenanceFacts } from '../../../../src
 import { predictFactsAfterStep, predictNodeEvacuation } from '../../../../src/maintenance/rules/predict.ts';
 import {
   chooseNextNode,
-  formatRollingDoneTag as formatDoneTag,
+  formatRollingMaintenanceDoneTag as formatDoneTag,
   isRollingMaintenanceAbandoned,
 } from '../../../../src/maintenance/rules/rolling.ts';
 import {
@@ -25,11 +25,11 @@ import {
 } from '../../../../src/maintenance/rules/tags.ts';
 import {
   findEvacuationMode,
-  formatFinalTag,
-  formatOpenTag,
+  formatEndedIncidentTag,
+  formatOpenIncidentTag,
   readIncidentTags,
 } from '../../../../src/state/incident-tags.ts';
-import { MAINTENANCE_TAG, REHEARSAL_TAG } from '../../../../src/state/maintenance-tags.ts';
+import { FENCING_REHEARSAL_TAG, MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { situationWith } from '../../permissions/situations.ts';
 
 const NODE: MaintenanceFacts['node'] = {
@@ -296,7 +296,7 @@ describe('a rolling maintenance', () => {
 });
 
 it('a rehearsal ends even if an instance cannot come home', () => {
-  const node = { ...NODE, standby: true, tags: [MAINTENANCE_TAG, REHEARSAL_TAG] };
+  const node = { ...NODE, standby: true, tags: [MAINTENANCE_TAG, FENCING_REHEARSAL_TAG] };
   const facts = { ...FACTS, node, settled: new Map([['web', failure('no memory')]]) };
   assert.deepEqual(stepsOf(decideLeaveMaintenance, facts), [
     'end-rehearsal',
@@ -343,7 +343,7 @@ it('a rolling maintenance takes the master last', () => {
 });
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
-const OPEN = formatOpenTag({ uuid: ID, action: 'evacuate-failover', since: 1_700_000_000 });
+const OPEN = formatOpenIncidentTag({ uuid: ID, action: 'evacuate-failover', since: 1_700_000_000 });
 
 describe('the tags of an incident', () => {
   it('are read as they were written', () => {
@@ -355,7 +355,10 @@ describe('the tags of an incident', () => {
       since: 1_700_000_000,
       tag: OPEN,
     });
-    const final = readIncidentTags([formatFinalTag('repairready', ID), formatFinalTag('repairfailed', ID)]);
+    const final = readIncidentTags([
+      formatEndedIncidentTag('repairready', ID),
+      formatEndedIncidentTag('repairfailed', ID),
+    ]);
     assert.deepEqual(
       final.map(({ status }) => status),
       ['failed', 'completed'],
@@ -378,10 +381,10 @@ describe('the tags of an incident', () => {
 });
 
 it('the most severe open incident decides how instances leave the node', () => {
-  const milder = formatOpenTag({ uuid: ID.replace('0', '1'), action: 'evacuate', since: 1 });
+  const milder = formatOpenIncidentTag({ uuid: ID.replace('0', '1'), action: 'evacuate', since: 1 });
   assert.equal(findEvacuationMode([milder]), 'evacuate');
   assert.equal(findEvacuationMode([milder, OPEN]), 'evacuate-failover');
-  assert.equal(findEvacuationMode([formatFinalTag('repairready', ID)]), undefined);
+  assert.equal(findEvacuationMode([formatEndedIncidentTag('repairready', ID)]), undefined);
 });
 
 it('a rolling maintenance that was left a week ago begins again', () => {

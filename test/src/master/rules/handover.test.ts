@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decideHandover } from '../../../../src/master/rules/handover.ts';
+import { decideMasterHandover } from '../../../../src/master/rules/handover.ts';
 import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import { NOW, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
@@ -22,7 +22,7 @@ function decide(nodes: Readonly<Record<string, Record<string, string> | 'fenced'
   );
   const nodeList = Object.keys(nodes);
   const able = nodeList.filter((name) => name !== 'a' && nodes[name] !== 'fenced');
-  const decision = decideHandover(
+  const decision = decideMasterHandover(
     { nowMs: NOW, cluster: { ...cluster, states }, ssconf: { ...ssconf, nodeList } },
     { able, unable: [], stopped: null, remedy: null },
   );

@@ -6,8 +6,8 @@ import fc from 'fast-check';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
 import type {
   PeerConfdAnswer,
-  PeerQuestion,
   PeerRepliesWithOwnSerial,
+  WhoIsMasterQuery,
 } from '../../../../src/cluster/rules/votes.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import {
@@ -18,7 +18,7 @@ import {
   type OwnNodeIdentity,
   type RoleFacts,
 } from '../../../../src/master/rules/role.ts';
-import { type CandidacyFacts, computePromotionScore } from '../../../../src/master/rules/score.ts';
+import { computePromotionScore, type MasterEligibilityFacts } from '../../../../src/master/rules/score.ts';
 import {
   decideDaemonRestart,
   decideStart,
@@ -56,7 +56,7 @@ interface Case extends Partial<OnDemandRoleFacts> {
 }
 
 function answer(
-  questions: readonly PeerQuestion[],
+  questions: readonly WhoIsMasterQuery[],
   { confd = {}, noded = {}, hasSerial }: Case,
 ): PeerRepliesWithOwnSerial {
   const asked = (daemon: string): readonly string[] => {
@@ -628,7 +628,7 @@ table('the next monitor', nextPass, {}, [
   ],
 ]);
 
-const HEALTHY: CandidacyFacts = {
+const HEALTHY: MasterEligibilityFacts = {
   isCandidate: true,
   wasMaster: false,
   mySerial: 10,
@@ -636,11 +636,11 @@ const HEALTHY: CandidacyFacts = {
   isHealthy: true,
 };
 
-function score(change: Partial<CandidacyFacts>): number | undefined {
+function score(change: Partial<MasterEligibilityFacts>): number | undefined {
   return computePromotionScore({ ...HEALTHY, ...change });
 }
 
-const anyCandidacy: fc.Arbitrary<CandidacyFacts> = fc.record({
+const anyCandidacy: fc.Arbitrary<MasterEligibilityFacts> = fc.record({
   isCandidate: fc.boolean(),
   wasMaster: fc.boolean(),
   mySerial: fc.option(fc.nat(20), { nil: undefined }),

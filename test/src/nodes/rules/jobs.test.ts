@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { UnfinishedJob } from '../../../../src/ganeti/jobs.ts';
 import {
-  findLastFailedOfflineJob,
+  findLastFailedMarkOfflineJob,
   listOverdueJobs,
   listPendingJobs,
 } from '../../../../src/nodes/rules/jobs.ts';
@@ -72,10 +72,17 @@ test('a job is pending until its end is logged', () => {
 
 test('a failed offline job counts until the next one, and a successful or missing job is no failure', () => {
   const failed = [entryAt(1, OFFLINE), entryAt(2, ended(10, 'failed'))];
-  assert.partialDeepStrictEqual(findLastFailedOfflineJob(failed, 'h3'), { at: 2, job: 10, text: 'because' });
-  assert.equal(findLastFailedOfflineJob(failed, 'h4'), undefined);
-  assert.equal(findLastFailedOfflineJob([...failed, entryAt(3, { ...OFFLINE, job: 8 })], 'h3'), undefined);
+  assert.partialDeepStrictEqual(findLastFailedMarkOfflineJob(failed, 'h3'), {
+    at: 2,
+    job: 10,
+    text: 'because',
+  });
+  assert.equal(findLastFailedMarkOfflineJob(failed, 'h4'), undefined);
+  assert.equal(
+    findLastFailedMarkOfflineJob([...failed, entryAt(3, { ...OFFLINE, job: 8 })], 'h3'),
+    undefined,
+  );
   for (const end of [[], [entryAt(2, ended(10, 'success'))], [entryAt(2, ended(10, 'gone'))]]) {
-    assert.equal(findLastFailedOfflineJob([entryAt(1, OFFLINE), ...end], 'h3'), undefined);
+    assert.equal(findLastFailedMarkOfflineJob([entryAt(1, OFFLINE), ...end], 'h3'), undefined);
   }
 });

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { OfflineNodeLimit } from '../../../../src/cluster/rules/pass-settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
-import { decideOffline, type OfflineDecisionFacts } from '../../../../src/nodes/rules/offline.ts';
+import { decideWhetherToMarkOffline, type MarkOfflineFacts } from '../../../../src/nodes/rules/offline.ts';
 import {
   countAllowedOfflineNodes,
   findMassFailureCooldownEnd,
@@ -20,9 +20,9 @@ import {
 import { NO_OVERRIDES } from '../../cluster/rules/small-snapshot.ts';
 import { situationFrom } from '../../permissions/situations.ts';
 
-type Drawn = Omit<OfflineDecisionFacts, 'situation'> & { readonly quorum: boolean };
+type Drawn = Omit<MarkOfflineFacts, 'situation'> & { readonly quorum: boolean };
 
-const decide = (drawn: Drawn) => decideOffline({ ...drawn, situation: situationFrom(drawn) });
+const decide = (drawn: Drawn) => decideWhetherToMarkOffline({ ...drawn, situation: situationFrom(drawn) });
 
 type Decide = typeof decide;
 

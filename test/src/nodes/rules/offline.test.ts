@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type {
   NodeStateName,
-  NodeStateReasonName,
+  NodeStateReasonId,
   ObservedNodeState,
 } from '../../../../src/cluster/rules/node-state.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import {
-  buildOfflineDecisionFacts,
-  decideOffline,
+  buildMarkOfflineFacts,
+  decideWhetherToMarkOffline,
   isOfflineLimitReached,
   isOfflineLimitRule,
   isOffliningTemporarilyBlocked,
   listNodesCountedAgainstLimit,
-  type OfflineDecisionFacts,
+  type MarkOfflineFacts,
 } from '../../../../src/nodes/rules/offline.ts';
 import {
   advanceMassFailureState,
@@ -36,7 +36,7 @@ import {
 } from '../../cluster/rules/small-snapshot.ts';
 import { situationFrom } from '../../permissions/situations.ts';
 
-type Given = Omit<OfflineDecisionFacts, 'situation'> & { readonly quorum: boolean };
+type Given = Omit<MarkOfflineFacts, 'situation'> & { readonly quorum: boolean };
 
 type Changes = Partial<Given>;
 
@@ -46,17 +46,13 @@ const ZERO: Changes = { limit: { kind: 'count', count: 0 } };
 const ONE: Changes = { limit: { kind: 'count', count: 1 } };
 const MASS_FAILURE: Changes = { massFailure: { kind: 'on' } };
 
-function stateOf(
-  node: string,
-  state: NodeStateName,
-  rule: NodeStateReasonName = 'online',
-): ObservedNodeState {
+function stateOf(node: string, state: NodeStateName, rule: NodeStateReasonId = 'online'): ObservedNodeState {
   return { node, state, reasons: [{ rule, text: `${node} is ${state}` }] };
 }
 
 const fenced = (...nodes: readonly string[]) =>
   nodes.map((node) => stateOf(node, 'fenced', 'fencing-proven'));
-const cIs = (state: NodeStateName, rule?: NodeStateReasonName): Changes => ({
+const cIs = (state: NodeStateName, rule?: NodeStateReasonId): Changes => ({
   states: [stateOf('c', state, rule)],
 });
 
@@ -80,7 +76,7 @@ const BASE: Given = {
   overrides: NO_OVERRIDES,
 };
 
-function inputWith(changes: Changes): OfflineDecisionFacts {
+function inputWith(changes: Changes): MarkOfflineFacts {
   const given = { ...BASE, ...changes };
   return { ...given, situation: situationFrom(given) };
 }
@@ -90,7 +86,7 @@ function table(title: string, base: Changes, cases: readonly [string, Changes, s
   describe(title, () => {
     for (const [sentence, changes, expected] of cases) {
       it(sentence, () => {
-        const decisions = decideOffline(inputWith({ ...base, ...changes }));
+        const decisions = decideWhetherToMarkOffline(inputWith({ ...base, ...changes }));
         const shown = decisions.map(
           (decision) => `${decision.node} ${decision.kind}${'rule' in decision ? ` ${decision.rule}` : ''}`,
         );
@@ -195,7 +191,7 @@ it('a Pacemaker that does not answer counts as no quorum, not as an unknown paus
     cluster: undefined,
     overrides: undefined,
   });
-  assert.partialDeepStrictEqual(decideOffline({ ...BASE, situation }), [{ rule: 'no-quorum' }]);
+  assert.partialDeepStrictEqual(decideWhetherToMarkOffline({ ...BASE, situation }), [{ rule: 'no-quorum' }]);
 });
 
 const PAUSE = { id: '1a2b3c', who: 'root@a', why: 'upgrade', untilMs: undefined };
@@ -284,8 +280,12 @@ describe('a mass failure', () => {
   const state = { ...BASE, ...ONE, states: fenced('c', 'd') };
   const after = (changes: Changes): string => {
     const input = inputWith({ ...state, ...changes });
-    return advanceMassFailureState(input.massFailure, decideOffline(input), isOfflineLimitReached(input), NOW)
-      .kind;
+    return advanceMassFailureState(
+      input.massFailure,
+      decideWhetherToMarkOffline(input),
+      isOfflineLimitReached(input),
+      NOW,
+    ).kind;
   };
   const taken = { offlineInGaneti: ['c'], recentOfflinings: [{ node: 'c', atMs: NOW - 1 }] };
 
@@ -360,7 +360,7 @@ it('only the limits are lifted by a release, and only a wrong name stays without
     false,
   ]);
   const states = [...fenced('c'), stateOf('d', 'lost'), stateOf('z', 'lost')];
-  assert.deepEqual(decideOffline(inputWith({ states })).map(isOffliningTemporarilyBlocked), [
+  assert.deepEqual(decideWhetherToMarkOffline(inputWith({ states })).map(isOffliningTemporarilyBlocked), [
     false,
     true,
     false,
@@ -378,7 +378,9 @@ describe('the event log gets a mass failure', () => {
     logged(NOW - ageMs, { event: 'mass-failure', state, blocked: [] }),
     logged(NOW, TAKEN),
   ];
-  const decisions = decideOffline(inputWith({ ...ONE, states: [...fenced('c', 'd'), stateOf('e', 'lost')] }));
+  const decisions = decideWhetherToMarkOffline(
+    inputWith({ ...ONE, states: [...fenced('c', 'd'), stateOf('e', 'lost')] }),
+  );
   for (const [title, entries, isBlocked, expected] of [
     ['when it begins', [], true, 'on'],
     ['when it begins again', since('over', 1), true, 'on'],
@@ -397,7 +399,7 @@ describe('the event log gets a mass failure', () => {
 
 describe('what is known about the node b', () => {
   const inputOf = (changes: SnapshotChanges, setForwardMs = 0) =>
-    buildOfflineDecisionFacts({ ...snapshotOf(changes), setForwardMs }, []);
+    buildMarkOfflineFacts({ ...snapshotOf(changes), setForwardMs }, []);
   const SUBMITTED = logged(SNAPSHOT_MS, {
     event: 'offline-submitted',
     node: 'b',

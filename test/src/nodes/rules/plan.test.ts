@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
-import type { RejoinedNodeCheck } from '../../../../src/cluster/rules/snapshot.ts';
+import type { RejoinedNodeHealthReport } from '../../../../src/cluster/rules/snapshot.ts';
 import type { PeerConfdAnswer } from '../../../../src/cluster/rules/votes.ts';
 import { listNodesCountedAgainstLimit } from '../../../../src/nodes/rules/offline.ts';
 import { planNodePass } from '../../../../src/nodes/rules/plan.ts';
@@ -91,7 +91,7 @@ describe('a member that is offline in Ganeti', () => {
   });
 });
 
-const HEALTHY_CHECK: RejoinedNodeCheck = {
+const HEALTHY_CHECK: RejoinedNodeHealthReport = {
   node: 'b',
   daemons: { kind: 'answered', clockMs: 120, running: ['own', 'unknown'] },
   confd: true,
@@ -110,10 +110,10 @@ it('a node that was changed in Ganeti stays offline, and the reason says so', ()
 
 describe('an objection against setting a node online', () => {
   const base: SnapshotChanges = { node: { offline: true } };
-  const noded = (clockMs: number, ...running: string[]): Partial<RejoinedNodeCheck> => ({
+  const noded = (clockMs: number, ...running: string[]): Partial<RejoinedNodeHealthReport> => ({
     daemons: { kind: 'answered', clockMs, running },
   });
-  const cases: readonly [string, SnapshotChanges, Partial<RejoinedNodeCheck>, RegExp | undefined][] = [
+  const cases: readonly [string, SnapshotChanges, Partial<RejoinedNodeHealthReport>, RegExp | undefined][] = [
     ['is not raised if all is well', {}, {}, undefined],
     ['is not raised in standby, which may be wanted', { state: 'member online standby' }, {}, undefined],
     ['the node was shut down', { state: 'left clean-stop' }, {}, /not a member/],

@@ -8,17 +8,20 @@ import {
   type PermissionException,
 } from '../../../../src/permissions/rules/conditions.ts';
 import {
-  adviseOnRefusal,
+  addFencingTargetConditions,
+  addForbiddingConditions,
+  adviseOnPermissionRefusal,
   buildPermissionContext,
   type PermissionContextFacts,
   toQueueDrainedCondition,
-  withConditions,
-  withFencingTarget,
 } from '../../../../src/permissions/rules/context.ts';
 import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
 import type { AdminOverrides } from '../../../../src/permissions/rules/overrides.ts';
 import {
   type ActionInitiator,
+  addPermissionException,
+  attributeActionToFailedNodes,
+  attributeActionToFencedNodes,
   findPermissionRefusal,
   findPermissionRefusalAtTime,
   isAllowed,
@@ -28,9 +31,6 @@ import {
   type PermissionContext,
   type PermissionTableAction,
   predictPermissionRefusal,
-  withFailedNodesAsCause,
-  withFencedNodesAsCause,
-  withPermissionException,
 } from '../../../../src/permissions/rules/table.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { clusterOf, NO_OVERRIDES, stateOf } from '../../cluster/rules/small-snapshot.ts';
@@ -54,7 +54,7 @@ function assessAll(
   purpose: ActionInitiator,
   facts: PermissionContextFacts,
 ): PermissionContext<ForbiddingCondition> {
-  return withConditions(buildPermissionContext(purpose, facts), {
+  return addForbiddingConditions(buildPermissionContext(purpose, facts), {
     'newer-master': false,
     'queue-drained': false,
     'node-unknown': false,
@@ -182,8 +182,10 @@ describe('the table of permissions', () => {
       costsQuorum: false,
     } as const;
     const kindFor = (action: PermissionTableAction, target: object) =>
-      findPermissionRefusal(withFencingTarget(assessAll('automatic', WELL), { ...free, ...target }), action)
-        ?.kind;
+      findPermissionRefusal(
+        addFencingTargetConditions(assessAll('automatic', WELL), { ...free, ...target }),
+        action,
+      )?.kind;
     assert.deepEqual(
       [{}, { unknown: 'unknown' }, { isInMaintenance: true }, { costsQuorum: true }].map((target) =>
         kindFor('fence', target),
@@ -202,9 +204,9 @@ describe('the table of permissions', () => {
       [narrowRefusalKind(pause, 'no-quorum', 'pause'), narrowRefusalKind(mode, 'pause')],
       ['pause', 'not-allowed'],
     );
-    assert.match(formatRemedy(adviseOnRefusal({ kind: 'newer-master', text: '' })), /GNH109/);
-    assert.match(formatRemedy(adviseOnRefusal(pause)), /gnt-ha resume/);
-    assert.doesNotMatch(formatRemedy(adviseOnRefusal(mode)), /gnt-ha resume/);
+    assert.match(formatRemedy(adviseOnPermissionRefusal({ kind: 'newer-master', text: '' })), /GNH109/);
+    assert.match(formatRemedy(adviseOnPermissionRefusal(pause)), /gnt-ha resume/);
+    assert.doesNotMatch(formatRemedy(adviseOnPermissionRefusal(mode)), /gnt-ha resume/);
   });
 });
 
@@ -214,9 +216,9 @@ describe('observe-only', () => {
   it('allows an action only for a node that counts as fenced', () => {
     const situations = [
       situation,
-      withFailedNodesAsCause(situation, 'c'),
-      withFailedNodesAsCause(situation, 'c', 'b'),
-      withFencedNodesAsCause(situation),
+      attributeActionToFailedNodes(situation, 'c'),
+      attributeActionToFailedNodes(situation, 'c', 'b'),
+      attributeActionToFencedNodes(situation),
     ];
     assert.deepEqual(
       situations.map((given) => isAllowed(given, 'move-instance')),
@@ -226,14 +228,17 @@ describe('observe-only', () => {
 
   it('allows only the actions that a recovery needs', () => {
     assert.equal(
-      findPermissionRefusal(withFailedNodesAsCause(situation, 'b'), 'power-job')?.kind,
+      findPermissionRefusal(attributeActionToFailedNodes(situation, 'b'), 'power-job')?.kind,
       'observe-only',
     );
   });
 
   it('lifts no other condition for a recovery', () => {
     const paused = assessAll('automatic', { ...WELL, ...OBSERVING, ...pausedUntil(2_000) });
-    assert.equal(findPermissionRefusal(withFailedNodesAsCause(paused, 'b'), 'mark-offline')?.kind, 'pause');
+    assert.equal(
+      findPermissionRefusal(attributeActionToFailedNodes(paused, 'b'), 'mark-offline')?.kind,
+      'pause',
+    );
   });
 
   it('is known from the tags alone, for the rows that name it or have no automatic use', () => {
@@ -255,9 +260,12 @@ describe('a condition that nobody has examined', () => {
   });
 
   it('forbids the action until it is found not to hold', () => {
-    const known = withConditions(partial, { 'newer-master': false });
+    const known = addForbiddingConditions(partial, { 'newer-master': false });
     const refusals = [undefined, true, false].map((isDrained) =>
-      findPermissionRefusal(withConditions(known, toQueueDrainedCondition(isDrained)), 'change-tags'),
+      findPermissionRefusal(
+        addForbiddingConditions(known, toQueueDrainedCondition(isDrained)),
+        'change-tags',
+      ),
     );
     assert.deepEqual(
       refusals.map((refusal) => refusal && [refusal.kind, refusal.isUnknown]),
@@ -300,7 +308,7 @@ describe('an exception', () => {
     (Object.keys(PERMISSIONS) as PermissionTableAction[]).filter(
       (action) =>
         !isAllowed(situation, action) &&
-        isAllowed(withPermissionException(situation, exception, applies), action),
+        isAllowed(addPermissionException(situation, exception, applies), action),
     );
 
   it('lets a replaced master stop its daemons and refuse jobs in observe mode, and nothing else', () => {
@@ -323,7 +331,7 @@ describe('an exception', () => {
 
 it('a replaced master may do only what does not rest on its configuration', () => {
   const listAllowed = (purpose: ActionInitiator) => {
-    const replaced = withConditions(assessAll(purpose, WELL), { 'newer-master': 'b is the master' });
+    const replaced = addForbiddingConditions(assessAll(purpose, WELL), { 'newer-master': 'b is the master' });
     const actions = Object.keys(PERMISSIONS) as PermissionTableAction[];
     return actions.filter(
       (action) => PERMISSIONS[action][purpose]?.length !== 0 && isAllowed(replaced, action),

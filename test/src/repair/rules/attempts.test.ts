@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairJob, RepairStepKind, RepairType } from '../../../../src/repair/facts.ts';
-import { decideNextAttempt } from '../../../../src/repair/rules/retry.ts';
+import { decideNextRepairAttempt } from '../../../../src/repair/rules/retry.ts';
 import { job, NOW } from '../small-cluster.ts';
 
 function after(
@@ -19,7 +19,7 @@ function after(
     instance: { primary: 'h3' },
     policy: { kind: 'none' },
   } as const;
-  const next = decideNextAttempt(ended, pending, { kind: 'broken', step, type, because: '' }, facts);
+  const next = decideNextRepairAttempt(ended, pending, { kind: 'broken', step, type, because: '' }, facts);
   return next.kind === 'wait' ? next.wait : next.kind;
 }
 

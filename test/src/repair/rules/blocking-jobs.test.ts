@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
-import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
+import type { UnfinishedJobWithOpcodes } from '../../../../src/ganeti/open-jobs.ts';
 import { OBSERVE_MODE_REASON } from '../../../../src/permissions/rules/observe-only.ts';
 import { formatProblemForTerminal } from '../../../../src/problems/problem.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
@@ -25,9 +25,9 @@ import {
   isRecoveryStalled,
   type JobQueueFacts,
   listBlockingJobs,
-  planUnblocking,
+  planEndingBlockingJobs,
 } from '../../../../src/repair/rules/blocking-jobs.ts';
-import { formatRepairReasonSource } from '../../../../src/repair/rules/jobs.ts';
+import { formatRepairReasonTrailSource } from '../../../../src/repair/rules/jobs.ts';
 import { situationWith } from '../../permissions/situations.ts';
 import {
   clusterOf,
@@ -39,7 +39,11 @@ import {
   job as repairJob,
 } from '../small-cluster.ts';
 
-function job(id: number, status: OpenJob['status'], op: Opcode = { OP_ID: EXPORT_OPCODE }): OpenJob {
+function job(
+  id: number,
+  status: UnfinishedJobWithOpcodes['status'],
+  op: Opcode = { OP_ID: EXPORT_OPCODE },
+): UnfinishedJobWithOpcodes {
   return { id, status, ops: [op], running: status === 'running' ? op : undefined };
 }
 
@@ -50,12 +54,12 @@ const LOCKS = [
 
 /** Job 9 is the recovery. Returns the ids of the jobs that are ended, and of those that are cancelled. */
 function plan(
-  others: readonly OpenJob[],
+  others: readonly UnfinishedJobWithOpcodes[],
   facts: Partial<JobQueueFacts> = {},
-  status: OpenJob['status'] = 'waiting',
+  status: UnfinishedJobWithOpcodes['status'] = 'waiting',
 ): number[][] {
   const own = job(9, status, { OP_ID: 'OP_INSTANCE_FAILOVER' });
-  const { end, cancel } = planUnblocking([own], {
+  const { end, cancel } = planEndingBlockingJobs([own], {
     jobs: [...others, own],
     locks: LOCKS,
     slots: 20,
@@ -125,7 +129,7 @@ test('a backup is ended if it has the instance, or if the recovery depends on it
   );
   const own = job(9, 'queued', { OP_ID: 'OP_INSTANCE_FAILOVER', depends: [[1, []]] });
   const backup = job(1, 'running');
-  assert.deepEqual(planUnblocking([own], { ...QUEUE, jobs: [backup, own] }).end, [backup]);
+  assert.deepEqual(planEndingBlockingJobs([own], { ...QUEUE, jobs: [backup, own] }).end, [backup]);
 });
 
 const QUEUE: JobQueueFacts = { jobs: [], locks: [], slots: 20, clusterTags: [], stranded: [] };
@@ -145,7 +149,7 @@ test('a local export lasts if a tag keeps it, or if it changes data', () => {
 });
 
 const FAILOVER = { OP_ID: 'OP_INSTANCE_FAILOVER', instance_name: 'web1', target_node: 'h3' };
-const OURS = { ...FAILOVER, reason: [[formatRepairReasonSource('a'), '', 0]] };
+const OURS = { ...FAILOVER, reason: [[formatRepairReasonTrailSource('a'), '', 0]] };
 
 test('only our own failover that waits for single nodes can choose another target', () => {
   for (const [op, names, expected] of [
@@ -167,7 +171,11 @@ test('only our own failover that waits for single nodes can choose another targe
 });
 
 test('only hooks are left of our own failover if its guest runs on another node', () => {
-  const isLeft = (own: OpenJob, source?: string, given: Partial<RepairInstance> = {}): boolean => {
+  const isLeft = (
+    own: UnfinishedJobWithOpcodes,
+    source?: string,
+    given: Partial<RepairInstance> = {},
+  ): boolean => {
     const instances = [instance('other'), instance('web1', { primary: 'h3.lab.test', ...given })];
     return isFailoverInPostHooks(
       own,
@@ -214,7 +222,8 @@ test('the problem of a slow hook names the hook, its job and the instances that 
 });
 
 test('the problem names the job in the way, and the remedy for a backup', () => {
-  const describe = (obstacle: OpenJob) => formatProblemForTerminal(describeBlockingJob(obstacle, ['web1']));
+  const describe = (obstacle: UnfinishedJobWithOpcodes) =>
+    formatProblemForTerminal(describeBlockingJob(obstacle, ['web1']));
   assert.match(describe(job(1, 'running')), /job 1 \(OP_BACKUP_EXPORT\)\. To let a recovery end backups/);
   assert.match(
     describe(job(1, 'running', FAILOVER)),
@@ -332,16 +341,17 @@ test('a backup gives up its slot as soon as one job of the recovery lacks one', 
   const backup = job(1, 'waiting');
   const begun = job(8, 'waiting', OURS);
   const queued = job(9, 'queued', OURS);
-  const cancel = (...recovery: OpenJob[]) =>
-    planUnblocking(recovery, { ...QUEUE, jobs: [backup, begun, queued], slots: 2 }).cancel;
+  const cancel = (...recovery: UnfinishedJobWithOpcodes[]) =>
+    planEndingBlockingJobs(recovery, { ...QUEUE, jobs: [backup, begun, queued], slots: 2 }).cancel;
   assert.deepEqual([cancel(begun), cancel(begun, queued)], [[], [backup]]);
 });
 
 test('a recovery is stalled only if none of its jobs runs, and one of our jobs is queued behind no unfinished job', () => {
-  const op = { OP_ID: 'OP_INSTANCE_FAILOVER', reason: [[formatRepairReasonSource('a'), '', 0]] };
+  const op = { OP_ID: 'OP_INSTANCE_FAILOVER', reason: [[formatRepairReasonTrailSource('a'), '', 0]] };
   const queued = job(9, 'queued', { ...op, depends: [7, 8].map((id) => [id, ['success']]) });
   const offline = { OP_ID: 'OP_NODE_SET_PARAMS', reason: [['ocf:ganeti:ganeti-node', '', 0]] };
-  const isStalledBeside = (...others: OpenJob[]) => isRecoveryStalled([queued], [...others, queued]);
+  const isStalledBeside = (...others: UnfinishedJobWithOpcodes[]) =>
+    isRecoveryStalled([queued], [...others, queued]);
   assert.equal(isStalledBeside(), true);
   assert.equal(isStalledBeside(job(1, 'running')), true);
   assert.equal(isStalledBeside(job(8, 'queued', offline)), true);

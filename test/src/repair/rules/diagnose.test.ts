@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
-import { diagnose } from '../../../../src/repair/rules/diagnose.ts';
-import { REHEARSAL_TAG } from '../../../../src/state/maintenance-tags.ts';
+import { diagnoseInstance } from '../../../../src/repair/rules/diagnose.ts';
+import { FENCING_REHEARSAL_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { instance, observeAsExpected } from '../small-cluster.ts';
 
 function found(
@@ -16,7 +16,7 @@ function found(
   const node = (name: string, state: RepairNodeState | undefined) =>
     state && { name, group: 'uuid', state, because: 'so reported' };
   const web1 = instance('web1', { secondary: secondary && 'h2.lab.test', ...given });
-  return diagnose(observeAsExpected(web1, primary), {
+  return diagnoseInstance(observeAsExpected(web1, primary), {
     primary: node('h1.lab.test', primary),
     secondary: node('h2.lab.test', secondary),
     hasOtherNode,
@@ -30,11 +30,11 @@ describe('the diagnosis of an instance', () => {
       group: 'uuid',
       state: 'dead',
       because: '',
-      tags: [REHEARSAL_TAG],
+      tags: [FENCING_REHEARSAL_TAG],
     } as const;
     const kinds = (['down', 'up'] as const).map(
       (adminState) =>
-        diagnose(instance('web1', { template: 'sharedfile', adminState }), {
+        diagnoseInstance(instance('web1', { template: 'sharedfile', adminState }), {
           primary,
           secondary: undefined,
           hasOtherNode: true,

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { isStayingInCluster } from '../../../../src/cluster/rules/members.ts';
+import { isMemberAndNotShuttingDown } from '../../../../src/cluster/rules/members.ts';
 import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
 import type {
   NodeLivenessAnswer,
   NodeStateName,
-  NodeStateReasonName,
+  NodeStateReasonId,
 } from '../../../../src/cluster/rules/node-state.ts';
 import { UNHEALTHY_NODE_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { RepairNodeState } from '../../../../src/repair/facts.ts';
@@ -30,7 +30,7 @@ const ONLINE = {
 const OFFLINE = { ...ONLINE, offline: true };
 const DRAINED = { ...ONLINE, drained: true };
 
-function observed(state: NodeStateName, rule: NodeStateReasonName): ClusterNode {
+function observed(state: NodeStateName, rule: NodeStateReasonId): ClusterNode {
   return {
     ...withRules('h2.lab.test', `${state} ${rule}`),
     reasons: [{ rule, text: `Pacemaker reports: ${rule}` }],
@@ -206,13 +206,10 @@ it('only a member that does not shut down stays', () => {
     'member online shutting-down',
     'left clean-stop',
   ] as const;
-  assert.deepEqual([...states.map((state) => withRules('h2', state)), undefined].map(isStayingInCluster), [
-    true,
-    false,
-    false,
-    false,
-    false,
-  ]);
+  assert.deepEqual(
+    [...states.map((state) => withRules('h2', state)), undefined].map(isMemberAndNotShuttingDown),
+    [true, false, false, false, false],
+  );
 });
 
 describe('an instance that is down', () => {

@@ -12,7 +12,7 @@ import {
   createRepairPriorityLookup,
   findExpiredSuspensions,
   listTagWarnings,
-  readPolicy,
+  readRepairPolicyFromTags,
 } from '../../../../src/repair/rules/policy.ts';
 import { anyTag, forAll, policyTag } from '../random-cluster.ts';
 import { NOW, NOW_MS, P, taggedCluster, withNode } from '../small-cluster.ts';
@@ -111,9 +111,9 @@ describe('the policy for random tags', () => {
   it('comes from the nearest object that has a policy', () => {
     forAll([tags, tags, tags], (instance, group, cluster) => {
       const opinions = [
-        readPolicy(instance, WEB, NOW_MS),
-        readPolicy(group, { object: 'group', name: 'red' }, NOW_MS),
-        readPolicy(cluster, { object: 'cluster', name: 'cluster' }, NOW_MS),
+        readRepairPolicyFromTags(instance, WEB, NOW_MS),
+        readRepairPolicyFromTags(group, { object: 'group', name: 'red' }, NOW_MS),
+        readRepairPolicyFromTags(cluster, { object: 'cluster', name: 'cluster' }, NOW_MS),
       ];
       const nearest = opinions.find(({ kind }) => kind !== 'none');
       assert.deepEqual(policy({ instance, group, cluster }), nearest ?? { kind: 'none' });
@@ -122,21 +122,28 @@ describe('the policy for random tags', () => {
 
   it('never allows more if an object gets one more tag', () => {
     forAll([tags, anyTag], (before, tag) => {
-      const after = readPolicy([...before, tag], WEB, NOW_MS);
-      assert.ok(rank(after) <= rank(readPolicy(before, WEB, NOW_MS)));
+      const after = readRepairPolicyFromTags([...before, tag], WEB, NOW_MS);
+      assert.ok(rank(after) <= rank(readRepairPolicyFromTags(before, WEB, NOW_MS)));
     });
   });
 
   it('is the least destructive policy of an object', () => {
     forAll([fc.array(policyTag, { minLength: 1 })], (given) => {
       const least = REPAIR_TYPES.find((type) => given.includes(P + type));
-      assert.deepEqual(readPolicy(given, WEB, NOW_MS), { kind: 'allowed', type: least, from: WEB });
+      assert.deepEqual(readRepairPolicyFromTags(given, WEB, NOW_MS), {
+        kind: 'allowed',
+        type: least,
+        from: WEB,
+      });
     });
   });
 
   it('does not depend on the order of the tags', () => {
     forAll([tags], (given) => {
-      assert.deepEqual(readPolicy(given.toReversed(), WEB, NOW_MS), readPolicy(given, WEB, NOW_MS));
+      assert.deepEqual(
+        readRepairPolicyFromTags(given.toReversed(), WEB, NOW_MS),
+        readRepairPolicyFromTags(given, WEB, NOW_MS),
+      );
     });
   });
 

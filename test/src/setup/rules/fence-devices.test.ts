@@ -7,15 +7,15 @@ import {
   BMC_PASSWORD_SCRIPT_PATH,
   FENCE_OPTIONS_FILE,
 } from '../../../../src/env/paths.ts';
-import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
+import { type FenceDevice, findWhyDevicesAreUnsafeToQuery } from '../../../../src/fencing/rules.ts';
 import { parseXml } from '../../../../src/pacemaker/xml.ts';
 import { buildFenceDevicesXml } from '../../../../src/setup/cib.ts';
-import type { FenceDeviceSettings, ValuesByNodeOrOption } from '../../../../src/setup/rules/config-values.ts';
+import type { ConfigStringMap, FenceDeviceSettings } from '../../../../src/setup/rules/config-values.ts';
 import {
   compareFenceDeviceWithCib,
   listMissingFencingCliOptions,
-  planDevices,
   planDevicesForNewNodes,
+  planFenceDeviceResources,
 } from '../../../../src/setup/rules/fence-devices.ts';
 import { facts, planned } from './hosts.ts';
 
@@ -28,14 +28,14 @@ const REDFISH = {
   'password-file': '/root/bmc',
 };
 
-function told(device: FenceDeviceSettings, contents: ValuesByNodeOrOption = {}) {
+function told(device: FenceDeviceSettings, contents: ConfigStringMap = {}) {
   const copies = Object.entries(contents).map(
     ([path, content]) => [path, { source: path, content, hash: '' }] as const,
   );
   return { entries: { devices: [device] }, copies: new Map(copies) };
 }
 
-function devicesOf(plan: ReturnType<typeof planDevices>): readonly FenceDevice[] {
+function devicesOf(plan: ReturnType<typeof planFenceDeviceResources>): readonly FenceDevice[] {
   return plan.kind === 'planned' ? plan.devices : assert.fail(plan.message);
 }
 
@@ -44,7 +44,7 @@ it('a BMC with a login of its own gets that, and the others the common one', () 
     { ...REDFISH, 'node-users': { 'h2.lab.test': 'root' } },
     { [`${BMC_PASSWORD_FILE}.b2:8443`]: 'own' },
   );
-  const devices = devicesOf(planDevices(given, TWO, undefined));
+  const devices = devicesOf(planFenceDeviceResources(given, TWO, undefined));
   assert.deepEqual(
     devices.map(({ options }) => [options.username, options.password_script]),
     [
@@ -52,12 +52,15 @@ it('a BMC with a login of its own gets that, and the others the common one', () 
       ['root', `${BMC_PASSWORD_SCRIPT_PATH} b2:8443`],
     ],
   );
-  assert.equal(findUnsafeDevice(devices), undefined);
+  assert.equal(findWhyDevicesAreUnsafeToQuery(devices), undefined);
 });
 
 it('the program for the password takes an address, and no command', () => {
   const options = { password_script: `${BMC_PASSWORD_SCRIPT_PATH} b2;reboot` };
-  assert.match(findUnsafeDevice([{ node: 'h1', agent: 'fence_redfish', options }]) ?? '', /more than ask/);
+  assert.match(
+    findWhyDevicesAreUnsafeToQuery([{ node: 'h1', agent: 'fence_redfish', options }]) ?? '',
+    /more than ask/,
+  );
 });
 
 describe('an entry that would be ignored is refused:', () => {
@@ -74,16 +77,16 @@ describe('an entry that would be ignored is refused:', () => {
     ["a BMC for Ganeti's own program", { ...REDFISH, agent: 'ganeti-oob' }, '', 'nodes'],
   ] as const) {
     it(title, () => {
-      const plan = planDevices(told(entries, { [FENCE_OPTIONS_FILE]: options }), TWO, undefined);
+      const plan = planFenceDeviceResources(told(entries, { [FENCE_OPTIONS_FILE]: options }), TWO, undefined);
       assert.equal(plan.kind === 'failed' && plan.key, `fencing.devices.0.${key}`);
     });
   }
 });
 
 it('of two nodes only one has a head start, also after a move of the master role', async () => {
-  const first = devicesOf(planDevices(told(REDFISH), TWO, undefined));
+  const first = devicesOf(planFenceDeviceResources(told(REDFISH), TWO, undefined));
   const present = await parseXml(buildFenceDevicesXml(first));
-  const later = devicesOf(planDevices(told(REDFISH), { ...TWO, self: 'h2.lab.test' }, present));
+  const later = devicesOf(planFenceDeviceResources(told(REDFISH), { ...TWO, self: 'h2.lab.test' }, present));
   const changes = later.map((device) => compareFenceDeviceWithCib(device, present, []));
   assert.deepEqual(
     changes.map(({ device, isChanged }) => [device.options.pcmk_delay_base, isChanged]),
@@ -95,20 +98,24 @@ it('of two nodes only one has a head start, also after a move of the master role
 });
 
 it('a hook takes the device of a new node from the file, and changes no other', async () => {
-  const present = await parseXml(buildFenceDevicesXml(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
+  const present = await parseXml(
+    buildFenceDevicesXml(devicesOf(planFenceDeviceResources(told(REDFISH), TWO, undefined))),
+  );
   const three = facts({ h1: {}, h2: {}, h3: {} });
   const described = devicesOf(
-    planDevices(told({ ...REDFISH, nodes: { ...REDFISH.nodes, h3: 'b3' } }), three, present),
+    planFenceDeviceResources(told({ ...REDFISH, nodes: { ...REDFISH.nodes, h3: 'b3' } }), three, present),
   );
   assert.deepEqual(devicesOf(planDevicesForNewNodes(three, present, described)), described.slice(2));
   assert.equal(planDevicesForNewNodes(three, present).kind, 'failed');
 });
 
 it('a hook gives a new machine under an old name the address from the file, but no member', async () => {
-  const present = await parseXml(buildFenceDevicesXml(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
+  const present = await parseXml(
+    buildFenceDevicesXml(devicesOf(planFenceDeviceResources(told(REDFISH), TWO, undefined))),
+  );
   const replaced = facts({ h1: { corosyncConf: planned(TWO).conf }, h2: {} });
   const described = devicesOf(
-    planDevices(told({ ...REDFISH, nodes: { h1: 'new1', h2: 'new2' } }), replaced, present),
+    planFenceDeviceResources(told({ ...REDFISH, nodes: { h1: 'new1', h2: 'new2' } }), replaced, present),
   );
   assert.deepEqual(
     devicesOf(planDevicesForNewNodes(replaced, present, described)).map(({ options }) => options.ip),
@@ -117,7 +124,7 @@ it('a hook gives a new machine under an old name the address from the file, but 
 });
 
 describe('a new node', () => {
-  const first = devicesOf(planDevices(told(REDFISH), TWO, undefined));
+  const first = devicesOf(planFenceDeviceResources(told(REDFISH), TWO, undefined));
   const xml = buildFenceDevicesXml([...first, { node: 'h1', agent: 'fence_apc', cord: 1, options: {} }]);
   const entries = [REDFISH, { agent: 'apc', nodes: { h1: 'a/1' } }];
 

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
+import { type FenceDevice, findWhyDevicesAreUnsafeToQuery } from '../../../../src/fencing/rules.ts';
 import { parseXml, type XmlElement } from '../../../../src/pacemaker/xml.ts';
 import { buildFenceDevicesXml } from '../../../../src/setup/cib.ts';
-import { planDevices } from '../../../../src/setup/rules/fence-devices.ts';
+import { planFenceDeviceResources } from '../../../../src/setup/rules/fence-devices.ts';
 import {
   planFenceDelayDeviceRemoval,
   planFencingLevels,
@@ -23,7 +23,7 @@ const BMCS: readonly FenceDevice[] = ['h1', 'h2'].map((node) => ({
 function planStrips(plugs: string, agent = 'apc') {
   const nodes = Object.fromEntries(plugs.split(',').map((pair) => pair.split('=')));
   const entries = { devices: [{}, { agent, nodes, 'password-file': '/root/strip' }] };
-  return planDevices({ entries, copies: new Map() }, TWO, undefined, 1);
+  return planFenceDeviceResources({ entries, copies: new Map() }, TWO, undefined, 1);
 }
 
 function strips(plugs: string): readonly FenceDevice[] {
@@ -178,7 +178,10 @@ describe('the fencing levels', () => {
 
 describe('second devices are refused', () => {
   it('if two nodes have the same plug', () => {
-    assert.match(findUnsafeDevice(strips('h1=a/1+b/1,h2=b/1')) ?? '', /^h1 and h2 have the same/);
+    assert.match(
+      findWhyDevicesAreUnsafeToQuery(strips('h1=a/1+b/1,h2=b/1')) ?? '',
+      /^h1 and h2 have the same/,
+    );
   });
 
   it('if a node has no plug, or if they are BMCs', () => {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import {
-  findAdviceAfterNodeChange,
+  adviseOnPacemakerNodeMismatch,
   findReasonToRejectNodeAdd,
   findReasonToRejectNodeChange,
   findReasonToRejectNodeRemoval,
@@ -59,20 +59,20 @@ it('each flag that ends a candidacy is a change, and its opposite is none', () =
 
 it('there is an advice only if Ganeti and Pacemaker have different nodes', () => {
   assert.match(
-    findAdviceAfterNodeChange('node-add', 'h4.test', undefined) ?? '',
+    adviseOnPacemakerNodeMismatch('node-add', 'h4.test', undefined) ?? '',
     /does not watch it.*gnt-ha setup$/,
   );
   assert.match(
-    findAdviceAfterNodeChange('node-remove', 'h4.test', { online: true }) ?? '',
+    adviseOnPacemakerNodeMismatch('node-remove', 'h4.test', { online: true }) ?? '',
     /still has it.*gnt-ha setup$/,
   );
-  assert.equal(findAdviceAfterNodeChange('node-add', 'h4.test', { online: true }), undefined);
-  assert.equal(findAdviceAfterNodeChange('node-remove', 'h4.test', undefined), undefined);
+  assert.equal(adviseOnPacemakerNodeMismatch('node-add', 'h4.test', { online: true }), undefined);
+  assert.equal(adviseOnPacemakerNodeMismatch('node-remove', 'h4.test', undefined), undefined);
 });
 
 it('a new machine under an old name has to join, although Pacemaker knows the name', () =>
   assert.match(
-    findAdviceAfterNodeChange('node-add', 'h4.test', { online: false }) ?? '',
+    adviseOnPacemakerNodeMismatch('node-add', 'h4.test', { online: false }) ?? '',
     /does not watch it/,
   ));
 

@@ -11,7 +11,7 @@ import type { SetupFacts, SetupStep } from '../../../../src/setup/rules/facts.ts
 import {
   hasManagedHostsLines,
   planHostsFiles,
-  planHostsUndo,
+  planManagedHostsLinesRemoval,
 } from '../../../../src/setup/rules/hosts-file.ts';
 import { facts } from './hosts.ts';
 
@@ -61,7 +61,7 @@ it('each node gets the names of all nodes and the cluster, a second run does not
   assert.deepEqual(mended, { h1: MENDED, h2: MENDED });
   assert.deepEqual([before, mended].map(factsOf).map(hasManagedHostsLines), [false, true]);
   assert.deepEqual(planHostsFiles(factsOf(mended)).steps, []);
-  assert.deepEqual(carryOut(mended, planHostsUndo(factsOf(mended))), before);
+  assert.deepEqual(carryOut(mended, planManagedHostsLinesRemoval(factsOf(mended))), before);
 });
 
 it("Ganeti's own lines stay, also a last one without a line break, and only the cluster is added", () => {

@@ -9,7 +9,7 @@ import {
   findObserveModeObstacle,
   findReasonNotToEnableFencing,
   isArmedModeWanted,
-  planModeChange,
+  planObserveOrArmedModeSwitch,
 } from '../../../../src/setup/rules/mode.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { clusterStateOf, joinAnswer, pacemakerNode } from '../../cluster/rules/small-snapshot.ts';
@@ -41,9 +41,9 @@ describe('observe mode in the configuration file', () => {
 
 describe('the change of the mode', () => {
   it('sets the tag before anything else, and only once', () => {
-    const { first, last } = planModeChange(ARMED, { mode: 'observe' });
+    const { first, last } = planObserveOrArmedModeSwitch(ARMED, { mode: 'observe' });
     assert.deepEqual([first.map(describeSetupStep), last], [['gnt-cluster add-tags ocf:observe-only'], []]);
-    assert.deepEqual(planModeChange(OBSERVING, { mode: 'observe' }), {
+    assert.deepEqual(planObserveOrArmedModeSwitch(OBSERVING, { mode: 'observe' }), {
       outline: [],
       first: [],
       disable: [],
@@ -52,7 +52,7 @@ describe('the change of the mode', () => {
   });
 
   it('removes the tag only when the fencing is on, and then admits the other candidates', () => {
-    const { first, last } = planModeChange(OBSERVING, { mode: 'armed' });
+    const { first, last } = planObserveOrArmedModeSwitch(OBSERVING, { mode: 'armed' });
     assert.deepEqual(first, []);
     assert.deepEqual(last.map(describeSetupStep), [
       'crm_attribute --name stonith-enabled --update true',
@@ -63,8 +63,8 @@ describe('the change of the mode', () => {
 
   it('corrects a fencing that was switched by hand against the mode of the file', async () => {
     const xml = buildFenceDevicesXml([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
-    const { disable } = planModeChange(OBSERVING, { mode: 'observe' }, await parseXml(xml));
-    const { last } = planModeChange(
+    const { disable } = planObserveOrArmedModeSwitch(OBSERVING, { mode: 'observe' }, await parseXml(xml));
+    const { last } = planObserveOrArmedModeSwitch(
       ARMED,
       { mode: 'armed' },
       await parseXml(xml.replace('"true"', '"false"')),
@@ -127,7 +127,8 @@ describe('a node that is offline when the fencing is switched on', () => {
 });
 
 it('a setup that starts an armed cluster says that it arms it', () => {
-  const outline = (isRunning: boolean) => planModeChange(facts({ h1: { isRunning } }), {}).outline.join();
+  const outline = (isRunning: boolean) =>
+    planObserveOrArmedModeSwitch(facts({ h1: { isRunning } }), {}).outline.join();
   assert.match(outline(false), /^ARM the cluster/);
   assert.equal(outline(true), '');
 });

@@ -6,7 +6,7 @@ import { readFencingSetup } from '../../../../src/fencing/devices.ts';
 import { readClusterProperties, readWatchdogSeconds } from '../../../../src/pacemaker/cluster-properties.ts';
 import { parseXml } from '../../../../src/pacemaker/xml.ts';
 import { buildAgentResourcesXml, buildFenceDevicesXml, usesFenceDevices } from '../../../../src/setup/cib.ts';
-import { planModeChange } from '../../../../src/setup/rules/mode.ts';
+import { planObserveOrArmedModeSwitch } from '../../../../src/setup/rules/mode.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import {
   addNewPropertyNamesToSteps,
@@ -66,7 +66,7 @@ describe('setup', () => {
     ]);
   });
 
-  const arming = planModeChange({ ...NEW, tags: ['ocf:observe-only'] }, { mode: 'armed' }).last;
+  const arming = planObserveOrArmedModeSwitch({ ...NEW, tags: ['ocf:observe-only'] }, { mode: 'armed' }).last;
 
   it('switches the fencing on under both names before it ends observe-only', () => {
     assert.deepEqual(addNewPropertyNamesToSteps(NEW, arming).slice(0, 3).map(describeSetupStep), [

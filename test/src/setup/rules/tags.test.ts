@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { findSettingsDrift } from '../../../../src/cluster/rules/setting-tags.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
-import { listWantedTags, planClusterTagChanges } from '../../../../src/setup/rules/tags.ts';
+import { listClusterTagsForConfigFile, planClusterTagChanges } from '../../../../src/setup/rules/tags.ts';
 import { Site } from '../sites.ts';
 
 const MIGRATE = 'ganeti:watcher:autorepair:migrate';
@@ -24,7 +24,10 @@ it('a setting gets a tag only if it differs from its default', () => {
     'nodes.cooldown': '600',
     'web.port': '0',
   };
-  assert.deepEqual(listWantedTags({ ...values, devices: [] }, []), ['ocf:repair:off', 'ocf:web:port:0']);
+  assert.deepEqual(listClusterTagsForConfigFile({ ...values, devices: [] }, []), [
+    'ocf:repair:off',
+    'ocf:web:port:0',
+  ]);
 });
 
 it('a new tag is added before the old one is removed', () => {

@@ -4,23 +4,23 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   EMPTY_DRBD_CIB_STATE,
-  EXEMPT_VOLUMES_PROPERTY,
   FENCE_PEER_HANDLER_PROPERTY,
-  formatAheadRecord,
-  mustRecordBeforeWritingAlone,
+  formatNewerDataRecord,
+  mustRecordUnreplicatedWrites,
   parseDrbdCibState,
   toWriteGuardPropertyName,
-} from '../../../../src/drbd/rules/ahead-records.ts';
+  WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY,
+} from '../../../../src/drbd/rules/newer-data-records.ts';
 import { aheadOn, VOLUME } from '../devices.ts';
 
 describe('the records in the CIB', () => {
   it('are read as they were written, and two nodes do not overwrite each other', () => {
     const ahead = [aheadOn('a'), aheadOn('b', true), aheadOn('a', false, 'odd+name')];
-    assert.deepEqual(parseDrbdCibState(Object.fromEntries(ahead.map(formatAheadRecord))).ahead, ahead);
+    assert.deepEqual(parseDrbdCibState(Object.fromEntries(ahead.map(formatNewerDataRecord))).ahead, ahead);
   });
 
   it('have the same form in all versions', () => {
-    assert.deepEqual(formatAheadRecord(aheadOn('a')), [
+    assert.deepEqual(formatNewerDataRecord(aheadOn('a')), [
       'ganeti-ha-drbd-ahead-web.disk0_data-a',
       'ahead 2023-11-14T22:13:20Z web.disk0_data a',
     ]);
@@ -59,12 +59,12 @@ describe('the other nodes', () => {
     ['do not rely on a promise after setup has removed the handler', GUARDED, false],
     [
       'do not rely on a promise for a volume that prefers availability',
-      { ...HANDLER, ...GUARDED, [EXEMPT_VOLUMES_PROPERTY]: `other ${VOLUME}` },
+      { ...HANDLER, ...GUARDED, [WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY]: `other ${VOLUME}` },
       false,
     ],
   ] as const) {
     it(title, () =>
-      assert.equal(mustRecordBeforeWritingAlone(parseDrbdCibState(properties), VOLUME, 'a'), expected),
+      assert.equal(mustRecordUnreplicatedWrites(parseDrbdCibState(properties), VOLUME, 'a'), expected),
     );
   }
 });

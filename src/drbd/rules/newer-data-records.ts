@@ -6,7 +6,7 @@
 import { formatIsoSeconds } from '../../env/format.ts';
 
 /** A record that one copy of a disk may have writes that the other lacks, which makes the other outdated. */
-export interface AheadRecord {
+export interface NewerDataRecord {
   readonly volume: string;
   /** Ganeti's name of the node whose copy is ahead. */
   readonly node: string;
@@ -41,7 +41,7 @@ export interface DrbdCibState {
    * Ganeti's node name.
    */
   readonly guards: ReadonlyMap<string, GuardState>;
-  readonly ahead: readonly AheadRecord[];
+  readonly ahead: readonly NewerDataRecord[];
   /**
    * The volumes of instances that are tagged to prefer availability. Writes to them continue after the loss
    * of the DRBD peer, even if that loss cannot be recorded in the CIB.
@@ -66,7 +66,7 @@ export const FENCE_PEER_HANDLER_PROPERTY = 'ganeti-ha-drbd-handler';
  * The cluster property that lists the volumes to which a node may write without its DRBD peer, even if it
  * cannot record that in the CIB.
  */
-export const EXEMPT_VOLUMES_PROPERTY = 'ganeti-ha-drbd-exempt';
+export const WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY = 'ganeti-ha-drbd-exempt';
 
 const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 
@@ -81,19 +81,19 @@ export function toWriteGuardPropertyName(node: string): string {
  * Returns the name of the cluster property which records that a node's copy of a volume is ahead. The name
  * includes the node, so that two DRBD peers never overwrite each other's record.
  */
-export function toAheadPropertyName({ volume, node }: Pick<AheadRecord, 'volume' | 'node'>): string {
+export function toNewerDataPropertyName({ volume, node }: Pick<NewerDataRecord, 'volume' | 'node'>): string {
   const safeVolume = volume.replaceAll(/[^\w.-]/g, '_');
   return `${AHEAD_PREFIX}${safeVolume}-${node}`;
 }
 
 /** Returns the name and the value of the cluster property which records that a DRBD copy is ahead. */
-export function formatAheadRecord(record: AheadRecord): readonly [string, string] {
+export function formatNewerDataRecord(record: NewerDataRecord): readonly [string, string] {
   const { volume, node, sinceMs, isGivenUp } = record;
   const state = isGivenUp ? 'given-up' : 'ahead';
-  return [toAheadPropertyName(record), `${state} ${formatIsoSeconds(sinceMs)} ${volume} ${node}`];
+  return [toNewerDataPropertyName(record), `${state} ${formatIsoSeconds(sinceMs)} ${volume} ${node}`];
 }
 
-function parseAhead(value: string): AheadRecord {
+function parseAhead(value: string): NewerDataRecord {
   const [state, since = '', volume = '', node = ''] = value.split(' ');
   return { volume, node, sinceMs: Date.parse(since) || 0, isGivenUp: state === 'given-up' };
 }
@@ -107,7 +107,7 @@ function parseAhead(value: string): AheadRecord {
  */
 export function parseDrbdCibState(properties: Readonly<Record<string, string>>): DrbdCibState {
   const guards = new Map<string, GuardState>();
-  const ahead: AheadRecord[] = [];
+  const ahead: NewerDataRecord[] = [];
 
   for (const [name, value] of Object.entries(properties)) {
     if (name.startsWith(GUARD_PREFIX)) {
@@ -117,27 +117,27 @@ export function parseDrbdCibState(properties: Readonly<Record<string, string>>):
     }
   }
 
-  const exempt = properties[EXEMPT_VOLUMES_PROPERTY]?.match(/\S+/g) ?? [];
+  const exempt = properties[WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY]?.match(/\S+/g) ?? [];
   return { siteHelper: properties[FENCE_PEER_HANDLER_PROPERTY], guards, ahead, exempt };
 }
 
 /** Returns the record that `node` has newer data on `volume`. Records with `isGivenUp` are found too. */
-export function findAheadRecord(
+export function findNewerDataRecord(
   { ahead }: DrbdCibState,
   volume: string,
   node: string,
-): AheadRecord | undefined {
+): NewerDataRecord | undefined {
   return ahead.find((record) => record.volume === volume && record.node === node);
 }
 
 /**
  * Returns the record that another node's copy of `volume` is ahead, which makes the copy on `node` outdated.
  */
-export function findPeerAheadRecord(
+export function findPeerNewerDataRecord(
   { ahead }: DrbdCibState,
   volume: string,
   node: string,
-): AheadRecord | undefined {
+): NewerDataRecord | undefined {
   return ahead.find((record) => record.volume === volume && record.node !== node && !record.isGivenUp);
 }
 
@@ -145,7 +145,7 @@ export function findPeerAheadRecord(
  * Whether `node` has promised to store a newer-data record before it writes to `volume` without its DRBD
  * peer. If so, a missing record proves that no such write has happened.
  */
-export function mustRecordBeforeWritingAlone(
+export function mustRecordUnreplicatedWrites(
   { siteHelper, guards, exempt }: DrbdCibState,
   volume: string,
   node: string,

@@ -2,18 +2,18 @@
 // writes, and removing the records of disks that no longer exist.
 
 import {
-  EXEMPT_VOLUMES_PROPERTY,
-  findAheadRecord,
-  findPeerAheadRecord,
-  formatAheadRecord,
-  toAheadPropertyName,
-} from '../drbd/rules/ahead-records.ts';
-import { CIB_TIMEOUT_MS, checkWriteQuorum, commitCibProperties } from '../drbd/store.ts';
+  findNewerDataRecord,
+  findPeerNewerDataRecord,
+  formatNewerDataRecord,
+  toNewerDataPropertyName,
+  WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY,
+} from '../drbd/rules/newer-data-records.ts';
+import { CIB_TIMEOUT_MS, checkQuorumForCibWrite, commitCibProperties } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type DrbdDisk, readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
-import { sendGuestsHookChangeRequest } from '../permissions/nodes.ts';
+import { requestGuestOrDrbdChangeOnNode } from '../permissions/nodes.ts';
 import { deleteProperties, setProperties } from '../permissions/records.ts';
 import { findPermissionRefusal, type PermissionContext } from '../permissions/rules/table.ts';
 import { listDrbdDisks, toDrbdMetadataLocations, toNodedEndpoint } from './ask-nodes.ts';
@@ -46,18 +46,23 @@ export async function giveUpUnreplicatedWrites(
   const { env } = access;
   const disks = listDrbdDisks(target, instance);
   if (records !== undefined && isGanetiManagedByPacemaker(env)) {
-    const writeQuorum = await checkWriteQuorum(env);
+    const writeQuorum = await checkQuorumForCibWrite(env);
     if (writeQuorum.kind === 'failed') return writeQuorum;
 
     const givenUp = disks.map(({ volume }) =>
-      formatAheadRecord({ volume, node: aheadNode, sinceMs: sinceMs ?? env.clock.now(), isGivenUp: true }),
+      formatNewerDataRecord({
+        volume,
+        node: aheadNode,
+        sinceMs: sinceMs ?? env.clock.now(),
+        isGivenUp: true,
+      }),
     );
     const committed = await commitCibProperties(env, givenUp);
     if (committed.kind === 'failed') return committed;
   }
 
   const request = { kind: 'accept-outdated', copies: toDrbdMetadataLocations(disks) } as const;
-  const result = await sendGuestsHookChangeRequest(toNodedEndpoint(access, target), situation, request);
+  const result = await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, target), situation, request);
   if (result.kind === 'failed') return result;
 
   return result.value.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
@@ -72,7 +77,7 @@ export async function giveUpUnreplicatedWrites(
  *
  * @param exemptInstances The names of the instances that prefer availability.
  */
-export async function maintainAheadRecords(
+export async function pruneRecordsAndStoreExemptVolumes(
   env: Env,
   snapshot: InstancesSnapshot,
   exemptInstances: ReadonlySet<string>,
@@ -86,7 +91,7 @@ export async function maintainAheadRecords(
   const orphaned = records.ahead.filter(
     ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
   );
-  await deleteProperties(env, orphaned.map(toAheadPropertyName), CIB_TIMEOUT_MS);
+  await deleteProperties(env, orphaned.map(toNewerDataPropertyName), CIB_TIMEOUT_MS);
 
   // Remove a volume from the exempt list only while its mirror is in sync. A node that is cut off still uses
   // the old list, and may be writing to the volume alone without recording that.
@@ -97,7 +102,7 @@ export async function maintainAheadRecords(
   const exempt = [...new Set(disks.filter(isExempt).map(({ volume }) => volume))].sort();
 
   if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join()) {
-    await setProperties(env, [[EXEMPT_VOLUMES_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
+    await setProperties(env, [[WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
   }
 }
 
@@ -109,7 +114,7 @@ export async function maintainAheadRecords(
  * calling the fence-peer handler.
  * Drill: `drbd-fencing`.
  */
-export async function outdateReplacedCopies(
+export async function markSupersededDrbdCopiesOutdated(
   { access, answers, records }: InstancesSnapshot,
   situation: PermissionContext,
 ): Promise<void> {
@@ -120,17 +125,17 @@ export async function outdateReplacedCopies(
     if (answer?.kind !== 'answered') continue;
 
     const replaced = node.drbdDisks.filter(({ volume, instance }) => {
-      const record = findAheadRecord(records, volume, node.name);
+      const record = findNewerDataRecord(records, volume, node.name);
       if (record === undefined) return false;
 
       const isAbandoned = record.isGivenUp || node.primaries?.includes(instance) === false;
-      const isPeerAhead = findPeerAheadRecord(records, volume, node.name) !== undefined;
+      const isPeerAhead = findPeerNewerDataRecord(records, volume, node.name) !== undefined;
       const isMarked = answer.drbd.get(volume)?.device?.disk === 'Outdated';
       return isAbandoned && isPeerAhead && !isMarked;
     });
     if (replaced.length === 0) continue;
 
     const request = { kind: 'mark-outdated', copies: toDrbdMetadataLocations(replaced) } as const;
-    await sendGuestsHookChangeRequest(toNodedEndpoint(access, node), situation, request);
+    await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), situation, request);
   }
 }
