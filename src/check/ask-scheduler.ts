@@ -60,8 +60,8 @@ export async function simulateFailures(
 }
 
 /**
- * Simulates the failure of several nodes in one scheduler run, and derives what would happen if each failed
- * alone. Nodes for which that cannot be derived are left out of the result.
+ * Simulates the failure of a group of nodes in one scheduler run, and splits the result by node. A node is
+ * left out if the run does not show what its failure alone would cause.
  */
 async function askTogether(
   env: Env,

@@ -7,8 +7,8 @@ import { describeCommandFailure } from '../env/tools.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /**
- * A reason why a node cannot become master, as a phrase that follows the node's name.
- * A `doubt` is a timeout, which may only mean that the node is busy.
+ * Why a node cannot become master, such as "has no program X". The `doubt` form is for a test that timed out,
+ * because the node may only be busy.
  */
 export type MasterRoleObstacle = string | { readonly doubt: string };
 

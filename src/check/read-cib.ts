@@ -49,7 +49,7 @@ export interface PacemakerSetup {
 
 /** The configuration of a resource that runs one of our agents. */
 interface AgentSetup {
-  /** The id that constraints refer to: that of the clone, or else that of the primitive. */
+  /** The resource id to use in constraints. For a cloned resource, this is the clone's id. */
   readonly id: string;
   readonly primitive: string;
   readonly type: string;
@@ -176,7 +176,7 @@ function hasMonitor(resource: ConfiguredResource): boolean {
   });
 }
 
-/** The operations that Pacemaker runs on its own initiative. */
+/** The resource agent operations whose timeouts are checked. */
 const OPERATIONS: readonly string[] = ['start', 'stop', 'monitor', 'notify', 'promote', 'demote'];
 
 /**

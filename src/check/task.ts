@@ -25,7 +25,7 @@ import {
 import type { CheckFacts } from './rules/facts.ts';
 
 interface CheckPace {
-  /** How long to wait between a change in the cluster and the check, so that one check covers a burst. */
+  /** The delay between a cluster change and the check. It lets one check cover several changes in a row. */
   readonly settleMs: number;
   /**
    * How old the daemon's cached cluster status may be for the check to use it. The notification task
@@ -40,8 +40,8 @@ const NORMAL_PACE: CheckPace = { settleMs: 2_000, maxStatusAgeMs: 21_000 };
 const IDLE_PACE: CheckPace = { settleMs: 30_000, maxStatusAgeMs: 60_000 };
 
 /**
- * The limits of the interval between checks of an unchanged cluster. A good result is rechecked after `max`.
- * A bad result is first rechecked after `min`, and then less often the longer it persists.
+ * How often an unchanged cluster is checked. After a good result, the interval is `max`. After a bad result,
+ * it starts at `min` and grows while the problems persist.
  */
 const ASK_AGAIN_MS = { min: 15_000, max: 240_000 } as const;
 
@@ -61,9 +61,7 @@ interface VerdictState {
   /** The fingerprint of the cluster's current state, from `fingerprintCluster`. */
   readonly basis: string;
   readonly last: LastClusterCheckResult | null;
-  /**
-   * Whether the last check result is for the current cluster state, and not yet due for a periodic recheck.
-   */
+  /** Whether the last check result is still valid: the cluster is unchanged, and no periodic check is due. */
   readonly isRecent: boolean;
 }
 

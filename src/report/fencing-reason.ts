@@ -19,8 +19,8 @@ export const FENCING_REASON_HOOK = 'maintd-fenced';
 const TIMEOUT_MS = 5_000;
 
 /**
- * How far before the last membership change to search Pacemaker's log for the decision to fence a node. The
- * value is the longest time that a fencing is expected to take.
+ * The longest time that a fencing is expected to take. The search in Pacemaker's log starts this long before
+ * the last membership change.
  */
 const FENCING_MS = 600_000;
 

@@ -127,7 +127,7 @@ const MESSAGE = v.object({
   problems: TEXTS,
   /** The id of the failure record that the message is about. */
   failure: v.nullable(v.string()),
-  /** The identifiers of the problems that this notification has reported, and that are not resolved yet. */
+  /** The ids of this notification's problems that are still unresolved. */
   open: TEXTS,
   /** The receivers to which the message has not been delivered yet. */
   waitsFor: TEXTS,

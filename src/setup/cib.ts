@@ -105,8 +105,8 @@ export function buildAgentResourcesXml(present: XmlElement | undefined): {
 }
 
 /**
- * A constraint that keeps the master role off remote nodes. The role is not even probed there, so a dead
- * remote node does not delay its start.
+ * A constraint that keeps ganeti-master off remote nodes. It also disables probes there, so that a new master
+ * does not wait for a probe on a dead remote node.
  */
 export const MASTER_ON_MEMBERS_ONLY_XML = `<configuration>
   <constraints>
@@ -182,10 +182,7 @@ export function usesFenceDevices(configuration: XmlElement | undefined): boolean
   return isFencingEnabled(configuration) && hasFenceDevices(configuration);
 }
 
-/**
- * Lists the fence devices outside groups and clones. Setup never puts a device into a group or clone, so the
- * omitted devices are all an administrator's own.
- */
+/** Lists the fence devices that are not in a group or clone. This includes all that setup has created. */
 function listTopDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
   return childrenOf(childOf(configuration, 'resources'), 'primitive').filter(
     ({ attributes }) => attributes.class === 'stonith',

@@ -128,7 +128,7 @@ async function readStored(env: Env, facts: SetupFacts, isForHook: boolean): Prom
   return { kind: 'ok', value: { texts, record } };
 }
 
-/** Whether the command line sets this key, or the list that the key is an item of. */
+/** Whether the command line sets this configuration key. Setting a list counts for all its items. */
 function isGiven(given: ConfigFileEdits, key = ''): boolean {
   const listKey = key.replace(/\.\d+$/, '');
   const givenKeys = Object.keys(given).map((edited) => edited.replace('+', ''));
@@ -229,7 +229,7 @@ interface SetupInput {
   readonly nodes: readonly string[];
 }
 
-/** A file with a secret that the configuration file names. */
+/** A secret file, such as a BMC password file, that the configuration file refers to. */
 interface SecretSource {
   /** The full key of the setting that names the file. */
   readonly key: string;

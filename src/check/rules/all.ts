@@ -164,7 +164,8 @@ function listExplanations(
 }
 
 /**
- * Selects the failed checks to report as health problems, leaving out what other problems already explain.
+ * Selects the failed checks to add to the cluster's health status. A check is left out if an existing health
+ * problem already explains it.
  */
 function selectUnreported(
   facts: CheckFactsOnMaster,

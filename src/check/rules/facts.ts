@@ -91,8 +91,8 @@ export interface MasterOnlyFacts {
   readonly repairs: ValueOrUnknown<RepairFacts>;
   readonly maxRunningJobs: ValueOrUnknown<number>;
   /**
-   * The outcome of the Ganeti job that the check submits to test the queue. Undefined in the maintenance
-   * daemon's periodic checks, whose test jobs would clutter the job list.
+   * The outcome of the job that tests Ganeti's job queue. Periodic checks submit no such job, because it
+   * would clutter the job list.
    */
   readonly trialJob: ValueOrUnknown<JobOutcome | undefined> | undefined;
   readonly queue: ValueOrUnknown<JobQueueProgress>;

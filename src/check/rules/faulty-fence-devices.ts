@@ -35,7 +35,7 @@ export interface FenceDeviceCheckFacts {
   readonly methods: ReadonlyMap<string, FencingMethods>;
   /** The report of each node that has answered. */
   readonly readiness: ReadonlyMap<string, Pick<FailoverReadinessReport, 'trials' | 'bmcAddresses' | 'sbd'>>;
-  /** The addresses with which each device reaches its BMC. */
+  /** The BMC addresses that each fence device connects to, by device id. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
   readonly distrusted: readonly FenceDeviceBan[];
 }
@@ -117,7 +117,7 @@ function examineSwitch(
   return found;
 }
 
-/** Returns the nodes that report the address of this device as that of their own BMC. */
+/** Lists the nodes whose own BMC has an address that this fence device connects to. */
 function listOwners(facts: FenceDeviceCheckFacts, device: string): readonly string[] {
   const addresses = listAddresses(facts, device);
   return [...facts.readiness.keys()].filter((node) =>

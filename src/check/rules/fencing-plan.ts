@@ -40,7 +40,7 @@ export interface FencingPlan {
   readonly devices: readonly string[];
   /** The problem to report if the node has no usable fence device, or Pacemaker would use a faulty one. */
   readonly deviceProblem: Finding | undefined;
-  /** The finding if a device is untested, failed its test, or answered too slowly. */
+  /** The problem to report if a fence device is untested, failed its test, or answered too slowly. */
   readonly answerProblem: Finding | undefined;
   /** Whether every fencing method needs a device that loses power together with the node. */
   readonly needsPower: boolean;
@@ -256,8 +256,9 @@ function listTrials({ readiness }: FencingFacts, name: string, id: string): read
 }
 
 /**
- * Evaluates the tests of fence device `id`, ignoring those made by nodes that are assumed to fail. Returns
- * undefined if the device works.
+ * Evaluates the test results of fence device `id`. Returns undefined if the device works.
+ *
+ * Tests that ran on the `failing` nodes are ignored, because those nodes could not do the fencing.
  */
 function assessTrials(
   facts: FencingFacts,

@@ -197,8 +197,7 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
 }
 
 /**
- * Checks that fencing can be delayed while an administrator has paused ganeti-ha, and that Pacemaker would
- * still fence the node after the pause.
+ * Checks that a pause of ganeti-ha would delay fencing, and that Pacemaker would resume fencing afterwards.
  */
 function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup, facts: CheckFacts): Finding {
   const { fencing } = setup;

@@ -114,8 +114,8 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
     case 'success':
       return undefined;
     case 'unfinished':
-      // Only a test job that is still queued is critical. One that has started may just be slow, for example
-      // during a backup.
+      // The test job has not finished in time. That is critical only if it has not even started. A running
+      // job may just be slow, for example during a backup.
       return outcome.status === 'queued'
         ? critical('a test job is still queued, although slots are free', remedy)
         : unknown(`a test job is still ${outcome.status}`, advise('See', 'gnt-job list --running'));

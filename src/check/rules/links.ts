@@ -51,8 +51,8 @@ function findName({ snapshot }: CheckFacts, id: string): string {
 }
 
 /**
- * Reports the node addresses that Corosync or Pacemaker Remote still uses although they have changed in
- * Ganeti. Even an old address that still works is reported, because it may stop working at any time.
+ * Reports nodes whose address has changed in Ganeti, but not in Corosync or Pacemaker Remote. The old address
+ * may still work, but could disappear at any time.
  */
 function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding | undefined {
   const { cluster, ssconf } = snapshot;

@@ -243,8 +243,8 @@ function listNextMasters(
     return masters;
   }
 
-  // In observe mode, Pacemaker may not move the master role until an administrator runs `gnt-ha recover`. The
-  // simulation therefore shows no new master, so take the first surviving node that could become master.
+  // In observe mode, the simulation shows no new master, because the role moves only after `gnt-ha recover`.
+  // Assume that the first eligible surviving node takes over.
   const next = findMasterSuccessors(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
   const name = findNode(cluster, next ?? '').pacemaker?.name;
   return name === undefined ? [] : [name];

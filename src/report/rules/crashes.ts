@@ -9,7 +9,7 @@ import type { Problem } from '../../problems/problem.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import type { GuestCrashRecord } from '../records.ts';
 
-/** A guest that was last seen with a process on its primary node. */
+/** Where and when a guest's process was last seen running. */
 export interface LastSeenGuestProcess {
   readonly node: string;
   /** The id of the guest's process. Only KVM reports one. */
@@ -80,7 +80,10 @@ export function trackGuestProcesses(
   return { seen, ended };
 }
 
-/** Returns how the guest's process has ended, or undefined if it still exists or had an orderly end. */
+/**
+ * Returns `gone` if the guest's process has disappeared, or `replaced` if the guest has a new process.
+ * Returns undefined if the process still runs or was shut down cleanly.
+ */
 function findProcessEnd(
   last: LastSeenGuestProcess,
   state: InstanceState,

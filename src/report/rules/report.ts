@@ -199,8 +199,8 @@ function listInstanceNotes(instances: readonly AffectedInstance[]): readonly str
 }
 
 /**
- * Returns when a node that failed in observe mode would have been fenced with fencing enabled. Returns
- * undefined if the node came back before the fencing delay would have ended.
+ * Returns when a failed node would have been fenced if the cluster had not been in observe mode. Returns
+ * undefined if the node came back soon enough to avoid the fencing.
  */
 function findWouldFence({
   node,
@@ -275,7 +275,7 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
   return byRequester[parseFencingRequester(client)];
 }
 
-/** Returns an explanation for the two fencing reasons that only Pacemaker experts understand. */
+/** Returns a sentence that explains an obscure fencing reason from Pacemaker, or else an empty string. */
 function explainReason(reason: string): string {
   if (reason.endsWith(' failed there')) return ' Usually the stop of that resource has failed or hung.';
   return reason === 'node is unclean'
@@ -338,8 +338,8 @@ function describeResult(
   }
   if (seconds.length < instances.length) return describeMissed(record, instances);
 
-  // If it is unknown when the node died, the measured time is shorter than the real outage. The message then
-  // says from which event the time was measured.
+  // If the node's time of death is unknown, the outage is measured from a later event, such as the fencing.
+  // The message then names that event.
   const time = `${Math.max(...seconds).toFixed(1)} s`;
   if (isDeath(first)) return `${all} ran again after ${time}.`;
 

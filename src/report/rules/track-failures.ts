@@ -38,8 +38,9 @@ export interface FailureTrackingFacts {
 type PassFacts = Pick<RepairSnapshot, 'facts' | 'plan' | 'instancesSnapshot'>;
 
 /**
- * How long a failure is considered recent. Log entries and fencings that are older start no new failure
- * record, and a recovery that makes no progress for this long is considered over.
+ * How long a node failure counts as recent.
+ * - Older log entries and fencings do not start a new failure record.
+ * - A recovery that makes no progress for this long counts as ended.
  */
 export const RECENT_FAILURE_WINDOW_MS = 600_000;
 
@@ -70,9 +71,7 @@ export function updateFailureRecords(
   return records.map((record) => advanceRecord(record, record === records.at(-1) ? failed : [], facts));
 }
 
-/**
- * Updates a record, increases its serial if anything has changed, and closes it when the recovery has ended.
- */
+/** Updates a failure record from the current facts, and closes it when the recovery has ended. */
 function advanceRecord(
   record: FailureRecord,
   newNodes: readonly FailedNode[],
@@ -252,8 +251,8 @@ function addLateStarts(
 }
 
 /**
- * Marks the instances that lost writes because an administrator accepted their outdated DRBD copy. That
- * decision may come long after the recovery has ended.
+ * Marks the instances that lost writes because an administrator let them start on an outdated DRBD copy. This
+ * can happen long after the recovery has ended.
  * Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
  */
 function addGivenUp(
@@ -327,8 +326,9 @@ function toPowerCycleRequest(fencing: FenceEvent | undefined): FailedNode['reque
 }
 
 /**
- * Returns when a node was marked offline: the end time of the job that ganeti-ha submitted for this failure,
- * or the current time if no such job is known. Returns null if the node is not offline.
+ * Returns when a node was marked offline, or null if it is not offline.
+ *
+ * This is the end time of the Ganeti job that marked it. If that job is unknown, the current time is used.
  */
 function findOfflineTime(node: string, failedMs: number | null, facts: FailureTrackingFacts): number | null {
   const { nowMs, ssconf, entries, jobEnds } = facts;
@@ -469,8 +469,9 @@ const STARTS: readonly (string | undefined)[] = ['start', 'failover', 'reinstall
 const BOOT_MS = 120_000;
 
 /**
- * Whether the recovery is over: each node is offline or back, and each instance runs or needs an
- * administrator.
+ * Whether the recovery is over. Both must be true:
+ * - Each failed node is marked offline or has rejoined.
+ * - Each affected instance runs again or needs an administrator.
  */
 function hasEnded(
   { nodes, instances, changedMs }: FailureRecord,

@@ -71,9 +71,7 @@ export function proposeBmcAddresses(
   return toConfigMistake(`${causes.join('. ')}. Add: --bmc ${example}`);
 }
 
-/**
- * The networks that no BMC can be in: "this network", loopback, link-local, multicast and above (RFC 6890).
- */
+/** The reserved IPv4 ranges, such as loopback and multicast, in which no BMC can be (RFC 6890). */
 const RESERVED = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
 
 /** Matches an IPv4 address without leading zeros, which some programs read as octal. */

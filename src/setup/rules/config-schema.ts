@@ -7,7 +7,7 @@ import { SETUP_EXAMPLE_FILE } from '../../env/paths.ts';
 import { MIN_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
 import { DEFAULT_MAX_COROSYNC_MEMBERS } from './remote.ts';
 
-/** The validation rule of a key. With `mapOf`, the key holds a map from node or option names to values. */
+/** The validation rule of a configuration key. `mapOf` marks a map, and says what the map's keys are. */
 export type ConfigKeyRule = SettingValueSchema & { readonly mapOf?: 'NODE' | 'OPTION' };
 
 function text(pattern: RegExp, expected: string): { type: 'text'; pattern: RegExp; expected: string } {
@@ -23,8 +23,8 @@ const PATH = text(/^\/.+$/, 'an absolute path');
  */
 export const CONFIG_KEYS = {
   ...SETTINGS,
-  // A missing `mode` keeps the current mode. Otherwise a file from a tool such as Ansible could re-enable
-  // automatic failover after an administrator has switched it off.
+  // If the file omits `mode`, the current mode stays. With a default value, a file deployed by Ansible could
+  // re-enable automatic failover after an administrator has switched it off.
   mode: { ...SETTINGS.mode, unset: 'unchanged; armed in a new cluster' },
   'fencing.watchdog': {
     type: 'choice',

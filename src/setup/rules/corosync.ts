@@ -121,9 +121,9 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): ConfSec
 }
 
 /**
- * Whether the new corosync.conf changes the address of a link or removes a link. Both need a restart: a
- * running Corosync refuses a new address (exec/totemconfig.c, check_things_have_not_changed), and the removed
- * link may be the only one that works.
+ * Whether the new corosync.conf changes or removes a link address. Either needs a cluster restart:
+ * - A running Corosync refuses a changed address (exec/totemconfig.c, check_things_have_not_changed).
+ * - A removed link may be the only one that works.
  */
 export function hasChangedLinkAddresses(before: string, after: string): boolean {
   const entries = readMembersIfWrittenBySetup(after);

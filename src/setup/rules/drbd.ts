@@ -109,7 +109,10 @@ function setHelper(text: string, path: string): SetupStep {
   return { text, program: 'gnt-cluster', args: ['modify', `--drbd-usermode-helper=${path}`] };
 }
 
-/** Returns the step that sets the custom DRBD disk options of a node group, or else of the cluster. */
+/**
+ * Returns the step that sets `drbd:disk-custom` for a node group. Without `group`, it sets the cluster's
+ * value.
+ */
 function setOptions(text: string, group: string | undefined, options: string): SetupStep {
   // Ganeti splits the option at each unescaped comma (lib/cli_opts.py, _SplitKeyVal).
   const escaped = options.replaceAll(/[\\,]/g, '\\$&');

@@ -78,7 +78,8 @@ function formatAddress({ ip, ipport }: ConfigStringMap): string | undefined {
 }
 
 /**
- * Lists the files that may hold one BMC's own password, in the search order of agents/fencing/bmc-password.
+ * Lists the possible password files for the BMC at `address`. The script agents/fencing/bmc-password tries
+ * them in the same order.
  */
 export function listBmcPasswordFiles(address: string | undefined): readonly string[] {
   const names = address === undefined ? [] : [address, parseAddress(address).ip];
@@ -242,7 +243,7 @@ interface DeviceTemplate {
   readonly secretOptions: ConfigStringMap;
 }
 
-/** Returns the agent options for one target, which has the form ADDRESS[:PORT][/PLUG] or is empty. */
+/** Builds the fence agent options of one device. `target` is ADDRESS[:PORT][/PLUG], or empty. */
 function buildOptions(
   { entry, index, copies, secretOptions }: DeviceTemplate,
   target: string,
@@ -392,8 +393,8 @@ export function planDevicesForNewNodes(
     const kept = findOrDeriveNodeFenceDevice(ownDevices, hostname);
     const wanted = described.find(({ node }) => node === hostname);
 
-    // A new machine under an old name may have another BMC. The old address could switch off the wrong
-    // machine.
+    // A reinstalled node may be a different machine with a different BMC. Prefer the device from the
+    // configuration file, because the old one could power off the wrong machine.
     const isReplaced =
       ownDevices.some(({ node }) => node === hostname) && isNewOrReinstalledNode(facts, name);
     const differs = wanted !== undefined && compareFenceDeviceWithCib(wanted, present, []).isChanged;
@@ -424,10 +425,10 @@ export interface ReportedBmcAddress {
 }
 
 /**
- * Lists the `gnt-ha setup` options, such as `--bmc NODE=ADDRESS`, with which an administrator must supply the
- * missing addresses of a node's fence devices. If the list is empty, a hook can create the devices itself.
+ * Lists the `gnt-ha setup` options that are still needed to create a node's fence devices, such as
+ * `--bmc NODE=ADDRESS`. An empty list means that the devices can be created automatically.
  *
- * @param applied The devices in the configuration file that setup has applied.
+ * @param applied The fence devices from the configuration file, as of the last setup.
  * @param node The node's name in Pacemaker, or its Ganeti name if it is new.
  */
 export function listMissingFencingCliOptions(

@@ -146,8 +146,8 @@ function isReplaced({ node, cord }: FenceDevice, devices: readonly FenceDevice[]
 }
 
 /**
- * Whether a fence device that setup did not create can fence the node. Pacemaker would ignore that device
- * once setup gave the node fencing levels, because the levels do not list it.
+ * Whether an administrator has added another fence device for the node. Setup's fencing levels would disable
+ * that device, because Pacemaker uses only the devices that the levels list.
  */
 function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlElement | undefined): boolean {
   const ids = own.map(toFenceDeviceId);

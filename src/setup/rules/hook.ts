@@ -95,8 +95,10 @@ interface RemovalFacts {
 }
 
 /**
- * Returns the message that rejects `gnt-node remove` if the node could not safely stop its own Pacemaker
- * afterwards. The node has to do that itself, because the master cannot reach a removed node by ssh.
+ * Returns why `gnt-node remove` must be rejected, or undefined if it is allowed.
+ *
+ * A removed node must stop its own Pacemaker, because the master loses ssh access to it. The job is rejected
+ * if that stop would be unsafe.
  */
 export function findReasonToRejectNodeRemoval(node: string, facts: RemovalFacts): string | undefined {
   if (facts.isNeededForWatchdog) {

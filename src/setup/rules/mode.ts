@@ -111,8 +111,8 @@ export function planObserveOrArmedModeSwitch(
     return { outline: isObserving ? [] : [OBSERVE], first: isObserving ? [] : [addTag], disable, last: [] };
   }
 
-  // Set `stonith-enabled` explicitly. Setup otherwise sets it only together with the fence devices that it
-  // creates, so fencing would stay off if all devices are an administrator's own.
+  // Creating fence devices also sets `stonith-enabled`. This separate step is for clusters where setup
+  // creates none, because an administrator has configured them all.
   const enable = planClusterPropertyChange('switch fencing on', 'stonith-enabled', '--update', 'true');
   const isDisabled = entries.mode === 'armed' && hasFenceDevices(present) && !isFencingEnabled(present);
   const last: SetupStep[] = [];

@@ -12,11 +12,10 @@ import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { isNameOfNode } from './remote.ts';
 
 /**
- * Plans the steps that store a node's Ganeti name in a Pacemaker node attribute, for each node whose host
- * name does not match its Ganeti name. Setup can pair the two names, because it has connected to each node by
- * its Ganeti name and asked for the host name.
+ * Plans the steps that store a node's Ganeti name in a Pacemaker node attribute. This is needed only if the
+ * node's host name does not match its Ganeti name.
  *
- * @param nodes The nodes that have joined or are about to.
+ * @param nodes The nodes that have joined Pacemaker or are about to.
  * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.
  */
 export function planNodeNameAttributes(

@@ -118,7 +118,7 @@ export function planMembershipChangeFromHook(facts: SetupFacts): MembershipPlan 
       };
 }
 
-/** Returns why the state of a node requires an administrator to review the plan. */
+/** Returns why a node makes an unattended setup unsafe, such as "node2 is offline". */
 function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
   const { name, report, addresses } = node;
   if (report === undefined) return `${name} is offline`;
@@ -282,7 +282,7 @@ export function findSetupUndoObstacle(facts: SetupFacts, needsJob: boolean): str
   return facts.refusesJobs === true && submitsJob ? JOB_QUEUE_UNAVAILABLE_MESSAGE : undefined;
 }
 
-/** Returns why setup cannot run with any settings, for example because a node is unreachable. */
+/** Returns a problem that blocks setup whatever the settings are, such as an unreachable node. */
 export function findSetupObstacle(facts: SetupFacts): string | undefined {
   const { self } = facts;
   const online = listOnlineNodes(facts);

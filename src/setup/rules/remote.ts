@@ -165,9 +165,10 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
 }
 
 /**
- * Plans the steps that clear `master_capable` on a remote node, which can never run the master role.
- * Otherwise Ganeti could promote remote nodes to replace dead candidates, until no candidate is a full
- * member.
+ * Plans the steps that clear `master_capable` on a remote node.
+ *
+ * A remote node can never run the master role. With the flag set, Ganeti could fill its candidate pool with
+ * remote nodes, and no candidate could take over as master.
  */
 function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
   const program = 'gnt-node';
@@ -241,8 +242,10 @@ export function planPacemakerNodeRemoval(name: string): SetupStep {
 }
 
 /**
- * Plans the steps that disconnect and stop the remote nodes, and make them master capable again. Offline
- * nodes are skipped, because Ganeti might then promote them to candidates, which clears their offline flag.
+ * Plans the steps that disconnect and stop the remote nodes, and make them master capable again.
+ *
+ * Offline nodes are skipped. If they became master capable, Ganeti might promote them to candidates, which
+ * would clear their offline flag.
  */
 export function planRemoteNodeTeardown(facts: SetupFacts): readonly SetupStep[] {
   const online = listOnlineNodes(facts);

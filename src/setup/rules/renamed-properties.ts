@@ -7,16 +7,14 @@ import { childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 
 /**
- * Whether to write the new property names too, which is the case if any node's Pacemaker knows them. They are
- * otherwise left out, because the tools of an older Pacemaker complain about unknown properties.
+ * Whether any node's Pacemaker knows the cluster property names of version 3.0.2. If none does, setup omits
+ * these names, because older tools complain about unknown properties.
  */
 function needsNewNames({ nodes }: SetupFacts): boolean {
   return nodes.some(({ report }) => report?.hasNewPropertyNames);
 }
 
-/**
- * Adds, after each step that changes a renamed cluster property, the same step for the property's new name.
- */
+/** Duplicates each step that changes a renamed cluster property. The copy uses the property's new name. */
 export function addNewPropertyNamesToSteps(
   facts: SetupFacts,
   steps: readonly SetupStep[],

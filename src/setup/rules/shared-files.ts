@@ -15,10 +15,7 @@ import { findMasterHostReport, isConfiguredAsRemote, planCommandOnNodes, planCop
 
 /** The desired content of a file that setup keeps identical on all nodes. */
 export interface DistributedFile {
-  /**
-   * The path from which the content was read: the file that the administrator has named, or else the
-   * distributed file itself.
-   */
+  /** The path from which `content` was read: the administrator's original file, or setup's copy. */
   readonly source: string;
   readonly content: string;
   readonly hash: string;

@@ -86,7 +86,7 @@ export function computeWatchdogWaitSeconds(facts: SetupFacts, conf: string): num
 const TWO_NODES =
   'With a watchdog two nodes need a quorum device. Otherwise the second one resets itself when the first one dies';
 
-/** Returns why Pacemaker must not rely on sbd with the new corosync.conf, and what to do. */
+/** Returns an error message if watchdog fencing would be unsafe with the new corosync.conf. */
 export function findWatchdogObstacle(
   facts: SetupFacts,
   members: readonly SetupNode[],
