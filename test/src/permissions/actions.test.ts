@@ -52,50 +52,50 @@ const ACTIONS: Readonly<
   restorePower: [(given) => power.restorePower(env, given, 'h2'), 'rehearsal'],
   powerCycle: [(given) => power.powerCycle(NODED, given, TARGET, { enabled: ['kvm'], parameters: {} })],
   confirmPowerCycle: [(given) => power.confirmPowerCycle(env, given, TARGET)],
-  confirmOff: [(given) => power.confirmNodeIsOff(env, given, 'h2'), 'person'],
+  confirmNodeIsOff: [(given) => power.confirmNodeIsOff(env, given, 'h2'), 'person'],
   submitJob: [(given) => jobs.submitJob(call, env, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
   submitJobs: [(situation) => jobs.submitJobs(call, env, [{ situation, ops: [startup('web', WHY)] }])],
   runHbal: [(given) => jobs.runHbal(env, given, [], 1)],
-  endJob: [(given) => jobs.cancelOrKillBlockingJob(call, env, given, 1, 'kill')],
-  postponeJob: [(given) => jobs.requeueJobForLater(call, env, given, { id: 1, ops: [] })],
-  holdJobs: [(given) => jobs.pauseMatchingJobs(call, env, given, { id: '', opId: '', reason: [] })],
-  failDeadJob: [(given) => jobs.markDeadJobAsFailed(call, env, given, 1)],
+  cancelOrKillBlockingJob: [(given) => jobs.cancelOrKillBlockingJob(call, env, given, 1, 'kill')],
+  requeueJobForLater: [(given) => jobs.requeueJobForLater(call, env, given, { id: 1, ops: [] })],
+  pauseMatchingJobs: [(given) => jobs.pauseMatchingJobs(call, env, given, { id: '', opId: '', reason: [] })],
+  markDeadJobAsFailed: [(given) => jobs.markDeadJobAsFailed(call, env, given, 1)],
   runMasterFailover: [(given) => master.runMasterFailover(env, given, START)],
-  startMasterHere: [(given) => master.startLocalMasterDaemons(env, given, 'all', START)],
-  stopMasterOn: [(given) => master.stopMasterDaemonsOnNode(NODED, given)],
-  preferSuccessor: [
+  startLocalMasterDaemons: [(given) => master.startLocalMasterDaemons(env, given, 'all', START)],
+  stopMasterDaemonsOnNode: [(given) => master.stopMasterDaemonsOnNode(NODED, given)],
+  setPreferredNextMaster: [
     (given) => master.setPreferredNextMaster(env, given, { node: 'h2', name: 'ganeti-a', value: 'b' }),
   ],
-  stopMasterHere: [(given) => stopLocalMasterDaemons(env, given, 'all', 1)],
+  stopLocalMasterDaemons: [(given) => stopLocalMasterDaemons(env, given, 'all', 1)],
   changeStandby: [(given) => nodes.changeStandby(env, given, 'h2', 'standby')],
-  runRollingCommand: [
+  runRollingMaintenanceCommand: [
     (given) =>
       nodes.runRollingMaintenanceCommand(env, given, ssconf, { node: 'h2', words: ['reboot'], timeoutMs: 1 }),
     'person',
   ],
-  restartOwnDaemon: [(given) => nodes.restartLocalGanetiDaemon(env, given, 'ganeti-noded', 1)],
-  endGuest: [(given) => nodes.killGuestProcess(NODED, given, 'end-guest', guest)],
+  restartLocalGanetiDaemon: [(given) => nodes.restartLocalGanetiDaemon(env, given, 'ganeti-noded', 1)],
+  killGuestProcess: [(given) => nodes.killGuestProcess(NODED, given, 'end-guest', guest)],
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
-  sendGuestsHookOrder: [
+  requestGuestOrDrbdChangeOnNode: [
     (given) => nodes.requestGuestOrDrbdChangeOnNode(NODED, given, { kind: 'end-backup', instance: 'web' }),
   ],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
-  continueAlone: [(given) => power.grantQuorumToLoneNode(env, given), 'person'],
-  submitTrialJob: [(given) => jobs.submitNoOpTestJob(call, env, given, 1), 'person'],
+  grantQuorumToLoneNode: [(given) => power.grantQuorumToLoneNode(env, given), 'person'],
+  submitNoOpTestJob: [(given) => jobs.submitNoOpTestJob(call, env, given, 1), 'person'],
   drainForSwitchover: [(given) => queue.drainForSwitchover(call, env, given)],
-  claimVoteOf: [(given) => master.makePeerVoteForThisNode(NODED, given, 'h1')],
-  giveUpConfiguration: [
+  makePeerVoteForThisNode: [(given) => master.makePeerVoteForThisNode(NODED, given, 'h1')],
+  setOwnGanetiConfigAside: [
     (given) => master.setOwnGanetiConfigAside(env, given, { master: 'h1', certificates: [] }),
     'person',
   ],
-  stopPredecessor: [(given) => master.stopPreviousMaster(NODED, given)],
+  stopPreviousMaster: [(given) => master.stopPreviousMaster(NODED, given)],
   standByForShutdown: [(given) => nodes.standByForShutdown(env, given, 'h2')],
   completeMigration: [(given) => nodes.completeMigration(NODED, NODED, given, guest)],
   removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],
   configurePacemaker: [(given) => pacemaker.configurePacemaker(env, given, ['cibadmin']), 'person'],
   disconnectPeer: [(given) => drbd.disconnectPeer(env, given, { local: 'a', remote: 'b' })],
   takeDeviceDown: [(given) => drbd.takeDeviceDown(env, given, 0, 1)],
-  loadRuleset: [(given) => firewall.loadNftRuleset(env, given, 'block-dead-node', '')],
+  loadNftRuleset: [(given) => firewall.loadNftRuleset(env, given, 'block-dead-node', '')],
   dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
 };
 
@@ -116,7 +116,12 @@ async function listActingDespite(flaw: object): Promise<readonly string[]> {
 }
 
 /** Their rows name a purpose, but no condition. */
-const WITHOUT_CONDITIONS = ['configurePacemaker', 'continueAlone', 'giveUpConfiguration', 'restorePower'];
+const WITHOUT_CONDITIONS = [
+  'configurePacemaker',
+  'grantQuorumToLoneNode',
+  'restorePower',
+  'setOwnGanetiConfigAside',
+];
 
 it('no function acts on conditions that nobody has examined', async () => {
   assert.deepEqual(await listActingDespite({ examined: {} }), WITHOUT_CONDITIONS);
@@ -124,13 +129,13 @@ it('no function acts on conditions that nobody has examined', async () => {
 
 it('an old situation permits only the steps with which the master role starts and stops', async () => {
   const ofRole = [
-    'claimVoteOf',
+    'makePeerVoteForThisNode',
     'dropNodedConnections',
-    'loadRuleset',
+    'loadNftRuleset',
     'runMasterFailover',
-    'startMasterHere',
-    'stopMasterHere',
-    'stopPredecessor',
+    'startLocalMasterDaemons',
+    'stopLocalMasterDaemons',
+    'stopPreviousMaster',
   ];
   assert.deepEqual(
     await listActingDespite({ observedMs: -MAX_PERMISSION_CONTEXT_AGE_MS - 1 }),
@@ -155,13 +160,15 @@ it('these are all functions of the folder, except for those that are always allo
     pacemaker,
     power,
     queue,
-    { stopMasterHere: stopLocalMasterDaemons },
+    { stopLocalMasterDaemons },
   ].flatMap(Object.keys);
   assert.deepEqual(
-    exported.filter((name) => !(name in ACTIONS)),
-    `adjustDevice closeMigrationSocket setHelperParameter followMaster
-      clearFailCounts clearFailedCibWrite clearFailedStarts clearResources enableWaitDevice unbanWaitDevice
-      cancelOwnJob releaseHeldJobs restoreDrainFlag undoSwitchoverDrainOn`.split(/\s+/),
+    exported.filter((name) => !(name in ACTIONS)).toSorted(),
+    `resumeIoOrSetFencingPolicy closeMigrationSocket setUsermodeHelperParameter acceptOtherNodeAsMaster
+      clearFailCounts clearFailedCibWrite clearFailedStarts clearFailedResources enableFenceDelayDevice unbanFenceDelayDevice
+      cancelOwnJob deleteJobPauseFilter restoreQueueDrainFlag undoSwitchoverDrainOnNode`
+      .split(/\s+/)
+      .toSorted(),
   );
 });
 

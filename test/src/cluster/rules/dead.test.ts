@@ -89,6 +89,12 @@ describe('the quorum', () => {
     };
   };
 
+  it('does not depend on a node that Pacemaker does not know', () => {
+    const withUnknownNode = clusterOf([...STATES, stateOf('x', 'unknown not-in-pacemaker')]);
+
+    assert.equal(keepsQuorumWithout(votesOf(3, 2, 1, 1, 1), withUnknownNode, ['b', 'x']), true);
+  });
+
   it('of three nodes survives the loss of one, but not of two', () => {
     const keeps = (...off: string[]) => keepsQuorumWithout(votesOf(3, 2, 1, 1, 1), cluster, off);
     assert.deepEqual([keeps('b'), keeps('b', 'c')], [true, false]);

@@ -234,3 +234,16 @@ it('an offline member is not asked if it has given way to this master', () => {
 
   assert.deepEqual(proposal.kind === 'needed' && proposal.nonVoters, ['h3']);
 });
+
+it('a master with a full disk still has its own vote', () => {
+  const attributes = { [UNHEALTHY_NODE_ATTRIBUTE]: '1:/var/lib' };
+  const nodes = SSCONF.nodeList.map((name) => pacemakerNode(name, name === 'h1' ? { attributes } : {}));
+  const cluster = clusterOf(
+    SSCONF.nodeList.map((name) => stateOf(name, 'member online')),
+    { nodes },
+  );
+
+  const proposal = decideNoVoting(cluster, { ...SSCONF, masterNode: 'h1', offlineNodes: ['h3'] }, 'h1');
+
+  assert.deepEqual(proposal, { kind: 'not-needed' });
+});

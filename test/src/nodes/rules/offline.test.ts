@@ -266,6 +266,7 @@ const RUNNING: Changes = { pendingJobs: ['c'], beingMarked: ['c'] };
 const DONE: Changes = { offlineInGaneti: ['c'], candidates: ['a', 'b', 'd'] };
 table('master candidates', { ...TWO_OF_FOUR, limit: { kind: 'count', count: 4 } }, [
   ['are marked offline together if a majority remains', { candidates: FIVE }, 'c offline, d offline'],
+  ['wait for one that is exempt from the limit', overridden('c'), 'c offline, d blocked candidates'],
   ['are marked offline one by one otherwise', {}, 'c offline, d blocked candidates'],
   ['wait for the job of another candidate', RUNNING, 'c nothing job-pending, d blocked candidates'],
   ['name that candidate', RUNNING, /it is marked offline after the job for c has ended$/],
@@ -395,6 +396,12 @@ describe('the event log gets a mass failure', () => {
       assert.deepEqual(buildMassFailureLogEvent(isBlocked ? decisions : [], true, NOW, entries), event);
     });
   }
+});
+
+it('an online node does not count as recently marked offline, although Ganeti has just changed it', () => {
+  const facts = buildMarkOfflineFacts(snapshotOf({ node: { changedMs: SNAPSHOT_MS } }), []);
+
+  assert.deepEqual(facts.recentOfflinings, []);
 });
 
 describe('what is known about the node b', () => {
