@@ -1,4 +1,4 @@
-// The entry point of `ganeti-drbd`, which answers DRBD's fence-peer handler, and enables or disables it.
+// The entry point of `ganeti-drbd`, which answers DRBD's fence-peer calls and turns DRBD fencing on or off.
 
 import { runGanetiDrbdSubcommand } from '../src/drbd/program.ts';
 import { createRealEnv } from '../src/env/real.ts';

@@ -6,7 +6,7 @@ import { HTTP_PATHS } from '../src/monitoring/http-paths.ts';
 
 /** Serves HTTP on the address and port given as arguments. */
 export async function main([host = '', port]: readonly string[]): Promise<void> {
-  // The server mostly waits, so it saves the memory of V8's compilers and of a growing young heap.
+  // Save memory: turn off V8's compilers, and keep its young heap from growing. The server is mostly idle.
   setFlagsFromString('--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1');
   serveHttp({ host, port: Number(port) }, HTTP_PATHS);
 }

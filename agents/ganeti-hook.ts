@@ -11,8 +11,10 @@ import { decideIfOpcodeNeedsSafetyCheck } from '../src/instances/rules/instance-
 const EXIT_MESSAGE = 65;
 
 /**
- * Runs the hook that Ganeti's environment variables describe. With the argument `master-stopped`, it instead
- * kills the Ganeti jobs that have outlived the master daemons on this node.
+ * Runs the instance hook if Ganeti has set `GANETI_INSTANCE_NAME`, and otherwise the cluster hook.
+ *
+ * The argument `master-stopped` selects a third task: killing the Ganeti jobs that still run on this node
+ * after its master daemons have stopped.
  */
 export async function main([argument]: readonly string[]): Promise<void> {
   const env = createRealEnv(process.env, () => {});

@@ -23,10 +23,10 @@ import { Reason } from '../src/problems/codes.ts';
 import { advise } from '../src/problems/remedy.ts';
 import { writeProblemFile } from '../src/state/problems.ts';
 
-/** The V8 flags that save memory in a process that mostly waits: no compilers, and no growing young heap. */
+/** V8 flags that trade speed for memory. They turn off the compilers and keep the young heap small. */
 const LOW_MEMORY_V8_FLAGS = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
 
-/** The arguments that `process.execPath` needs to run this program again: the source file, if there is one. */
+/** The script to pass to Node.js when this program spawns itself. The packaged binary needs none. */
 const SCRIPT_ARGS = process.argv[1]?.endsWith('.ts') === true ? [process.argv[1]] : [];
 
 /** Runs the maintenance daemon. Without `-f`, starts the daemon in the background and returns. */
@@ -106,15 +106,13 @@ function createLog({ debug, log: file }: MaintdOptions): Log {
 const HTTP_STATUS_AGE_MS = 5_000;
 
 /**
- * How long a failure of the HTTP server stays published. The time spans two attempts to restart the server,
- * so that the next failed attempt renews the problem before it expires.
+ * How long the cluster status shows a failure of the HTTP server.
+ *
+ * This is longer than two restart attempts, so the problem stays visible while the server keeps failing.
  */
 const HTTP_PROBLEM_MS = 15_000;
 
-/**
- * Creates the supervisor of the HTTP server, and gives it a function that builds the response for each URL
- * path.
- */
+/** Creates the supervisor of the HTTP server process, with the functions that build the responses. */
 function createHttp(
   env: Env,
   sharedStatus: StatusCache,
@@ -179,12 +177,17 @@ function openOutput(file: string): number | 'ignore' {
   }
 }
 
-/** The time to wait for the daemon, including this process's own start-up (seconds on an overloaded node). */
+/**
+ * How long to wait for the daemon to start in the background.
+ *
+ * The time counts from the launch of this process, which can itself take seconds on an overloaded node.
+ */
 const START_TIMEOUT_MS = 4_000;
 
 /**
- * How long to wait for the daemon's start if it first has the nodes vote on whether this node is the master.
- * The time covers all six voting rounds, so that a lost vote shows in this command's exit code.
+ * How long to wait for the daemon to start when it must first win a master vote.
+ *
+ * The time covers all six voting rounds, so that this command can exit with an error if the vote is lost.
  */
 const VOTE_TIMEOUT_MS = 120_000;
 
@@ -200,7 +203,7 @@ async function startInBackground(args: readonly string[], timeoutMs: number): Pr
   const file = resolveTestRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTD_LOG_FILE;
   const output = openOutput(file);
 
-  // The daemon gets its own session, so that it outlives the agent that started it.
+  // Detach the daemon (setsid), so that it outlives the resource agent that started it.
   const child = spawn(process.execPath, [...SCRIPT_ARGS, 'ganeti-maintd', '-f', '--log', file, ...args], {
     cwd: '/',
     detached: true,

@@ -42,7 +42,7 @@ export async function main([task = '']: readonly string[]): Promise<void> {
   }
 }
 
-/** Prints the answer to a request, or fails if there is none because the request is unknown. */
+/** Prints the answer to the master's request. An undefined answer fails the hook as an unknown request. */
 function printAnswer(answer: object | undefined): void {
   if (answer === undefined) {
     fail(`ganeti-ha ${project.version} does not know this request; nothing was done`);

@@ -1,4 +1,4 @@
-// The entry point of `ganeti-shun`, a Ganeti out-of-band program that makes nodes drop a node's traffic.
+// The entry point of `ganeti-shun`, a Ganeti out-of-band program: the other nodes drop its target's traffic.
 
 import { createRealEnv } from '../src/env/real.ts';
 import { runShunCommand } from '../src/shunning/program.ts';

@@ -30,9 +30,9 @@ export interface Ok<T> {
 }
 
 /**
- * A value, or why there is none. A caller that does not need the reason reads only `value`.
+ * Either a value or a failure. `value` can always be read, and is undefined after a failure.
  *
- * `F` replaces `Failure` where callers tell failures apart, such as a missing file from an unreadable one.
+ * `F` is the type of the failure. Set it to tell failures apart, such as a missing and an unreadable file.
  */
 export type Result<T, F extends { readonly kind: string } = Failure> =
   | Ok<T>

@@ -43,14 +43,12 @@ export interface Clock {
 
 /** A program for `Env.run` to execute, with its arguments and limits. */
 export interface Command {
-  /**
-   * The program's bare name, such as `crm_mon`. It is looked up in trusted directories, and run without a
-   * shell.
-   */
+  /** The program's name without a path, such as `crm_mon`. Neither a shell nor PATH is used. */
   readonly program: string;
   /**
-   * The directory to search instead of the trusted ones. The caller must check that only root can change the
-   * program.
+   * The directory that contains the program. By default, system directories such as /usr/sbin are searched.
+   *
+   * A caller that sets this must check that only root can change the program.
    */
   readonly directory?: string | undefined;
   readonly args: readonly string[];
@@ -78,16 +76,18 @@ export type CommandOutcome =
   | (CommandOutput & { readonly kind: 'exited'; readonly code: number })
   | (CommandOutput & { readonly kind: 'killed'; readonly signal: string })
   /**
-   * The command ran out of time. `killed` lists the processes that got SIGKILL; one that is blocked on a
-   * broken disk survives that.
+   * The command ran out of time. `killed` lists the PIDs that were sent SIGKILL. A process that is blocked on
+   * a broken disk may still exist.
    */
   | (CommandOutput & { readonly kind: 'timed-out'; readonly killed?: readonly number[] })
   | { readonly kind: 'not-found'; readonly program: string }
   | { readonly kind: 'not-started'; readonly program: string; readonly message: string };
 
 /**
- * A `Result` with the content of a file, and its modification time. `missing` means that the file certainly
- * does not exist (ENOENT, ENOTDIR), and any other error is `unreadable`.
+ * The result of reading a file:
+ * - `ok`: the content and the modification time.
+ * - `missing`: the file certainly does not exist (ENOENT, ENOTDIR).
+ * - `unreadable`: any other error.
  */
 export type FileReadResult =
   | { readonly kind: 'ok'; readonly value: string; readonly mtimeMs: number }
@@ -244,9 +244,9 @@ export interface Host {
 export interface CommandIo {
   /** Writes to standard output at once. `colour` is used only on a terminal, and not with `NO_COLOR`. */
   print(text: string, colour?: (text: string) => string): void;
-  /** Writes to standard error: what happened, what was not done, and what to do. */
+  /** Writes a warning or an error message to standard error. */
   warn(text: string): void;
-  /** Asks the user a yes/no question. Without a terminal the answer is `unattended`, which defaults to no. */
+  /** Asks a yes/no question. Without a terminal, returns the argument `unattended` (default: false). */
   confirm(question: string, unattended?: boolean): Promise<boolean>;
   /** Replaces the text that was shown before. Without a terminal, the new text follows the old one. */
   redraw(text: string, colour?: (text: string) => string): void;

@@ -8,8 +8,10 @@ export function hashText(text: string): string {
 }
 
 /**
- * Hashes a text without its surrounding whitespace. The trimming keeps `gnt-ha setup` from rewriting a file
- * that a configuration management tool has written, if only the final line break differs.
+ * Hashes a text, ignoring leading and trailing whitespace.
+ *
+ * A configuration management tool may write a file with a different final line break. `gnt-ha setup` should
+ * not rewrite the file for that.
  */
 export function hashTrimmedText(text: string): string {
   return hashText(text.trim());

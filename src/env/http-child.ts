@@ -17,12 +17,13 @@ const RETRY_MS = 5_000;
 const READ_EVERY_MS = 100;
 
 /**
- * The minimum interval between two responses that the daemon builds for one URL path. The limit affects only
- * a misbehaving server process, because a correct one caches each response for a second.
+ * The daemon builds at most one response for each URL path in this interval.
+ *
+ * Only a misbehaving HTTP server process asks more often. A correct one caches each response for a second.
  */
 const ANSWER_EVERY_MS = 500;
 
-/** The backlog of unread bytes above which the server process gets no further answers. */
+/** The daemon stops sending responses when the HTTP server process has left more than this unread. */
 const MAX_UNREAD_BYTES = 4 * 1024 * 1024;
 
 const MAX_ERROR_LENGTH = 200;
@@ -33,7 +34,7 @@ interface HttpChildOptions {
   readonly log: Log;
   /** Called whenever the server fails for the same reason as on its previous start. */
   readonly onLastingFailure?: (why: string, place: ListenAddress) => void;
-  /** The functions that build the answers, in the order of the paths that `serveHttp` was given. */
+  /** One function for each URL path, which builds its response. The order must match `serveHttp`'s paths. */
   readonly answers: readonly (() => Promise<HttpAnswer>)[];
 }
 

@@ -53,10 +53,10 @@ export function readUptimeMs(env: Pick<Env, 'files'>): number | undefined {
 }
 
 /**
- * Checks that root can safely run a file, or the files in a directory.
+ * Checks that root can safely run a file, or the files in a directory. noded does not check this for hooks.
  *
- * The check fails if anybody but root can change the path or a directory that leads to it. noded makes no
- * such check for a hook. Any owning group is accepted, since group write permission is always rejected.
+ * Only root may be able to change the path and the directories above it. The owning group does not matter,
+ * because a group-writable path is always rejected.
  */
 export function checkSafeToRunAsRoot(env: Env, path: string, kind: 'file' | 'directory'): Attempt {
   const found = env.files.stat(path);
@@ -166,10 +166,11 @@ function isExecutable(path: string): boolean {
 }
 
 /**
- * Kills a process and its descendants one by one. Killing the process group would kill the agent too. The
- * agent's children must stay in that group, so that Pacemaker can kill them with the agent. Daemons that the
- * command started have left the tree (double fork) and keep running, as they should. Returns the ids of all
- * killed processes.
+ * Kills a process and its descendants, and returns their PIDs. Daemons that the process has started keep
+ * running, because their double fork took them out of the tree.
+ *
+ * Killing the process group instead would kill the resource agent too. Commands must share the agent's group,
+ * so that Pacemaker can kill them together with the agent.
  */
 function killTree(pid: number): readonly number[] {
   // Stop the process first, so that it cannot start more children while they are listed.
@@ -212,9 +213,9 @@ const OUTPUT_GRACE_MS = 500;
 const KILL_GRACE_MS = 1_000;
 
 /**
- * Runs a command below the test root (empty in production), without a shell and with a minimal environment.
- * Standard input is closed, unless `input` is given. After `timeoutMs` the command and its children are
- * killed. Never throws: every failure is returned as a `CommandOutcome`.
+ * Implements `Env.run`: runs a command without a shell and with a minimal environment. Never throws.
+ *
+ * @param root The directory that stands for `/` in tests. It is empty in production.
  */
 export async function runCommand(root: string, command: Command): Promise<CommandOutcome> {
   const { directory } = command;
@@ -260,8 +261,9 @@ export async function runCommand(root: string, command: Command): Promise<Comman
 }
 
 /**
- * Waits for a program, and kills it and its children after `timeoutMs`. `result` is undefined if it cannot be
- * killed. `killed` is undefined if it ended in time.
+ * Waits for a program to exit. After `timeoutMs`, kills the program and its children.
+ *
+ * After a timeout, `killed` lists their PIDs. `result` is undefined if the program survives even SIGKILL.
  */
 async function awaitEnd<Result>(
   ended: Promise<Result>,

@@ -21,10 +21,11 @@ export class UntrustedTestRootError extends Error {
 }
 
 /**
- * Returns the directory that stands for `/` in tests (`GANETI_HA_ROOT`), or an empty text in production. The
- * variable itself is no new risk: with access to the environment, an attacker could also preload a library.
- * Only the directory must be safe: other users must not be able to write to it. Throws
- * UntrustedTestRootError.
+ * Returns the directory that stands for `/` in tests (`GANETI_HA_ROOT`), or an empty string in production.
+ *
+ * Honouring the variable adds no risk. An attacker who can set it could also preload a library.
+ *
+ * @throws UntrustedTestRootError if the directory is unsafe, for example writable by other users.
  */
 export function resolveTestRoot(value: string | undefined, uid: number): string {
   if (value === undefined || value === '') return '';
@@ -66,9 +67,10 @@ export function createRealFiles(root: string): Files {
 }
 
 /**
- * Reads regular files only, never blocks, and stops at the limit. Other users can write to some directories,
- * for example to the one with Ganeti's pid files. A FIFO there would block the agent forever, and Pacemaker
- * fences a node if `stop` does not end.
+ * Reads a regular file of at most `maxBytes`, without blocking.
+ *
+ * Another user could plant a FIFO, for example among Ganeti's pid files. A blocking read would then hang the
+ * agent's `stop`, and Pacemaker would fence this node.
  */
 function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES): FileReadResult {
   let descriptor: number | undefined;

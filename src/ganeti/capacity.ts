@@ -10,8 +10,9 @@ export interface NodeResources {
   /** The memory that is currently free. */
   readonly memory: number;
   /**
-   * The free space in the volume group. A node without a volume group gets Infinity, so that the disk space
-   * check never blocks an instance that does not use LVM.
+   * The free space in the node's volume group.
+   *
+   * It is Infinity if there is no volume group, so that instances without LVM disks always fit.
    */
   readonly disk: number;
   /**
@@ -27,8 +28,10 @@ const POSITIVE = v.pipe(v.number(), v.minValue(1));
 const NODE_SIZE = v.object({ mtotal: POSITIVE, mnode: v.number(), ctotal: POSITIVE, cnos: v.number() });
 
 /**
- * Returns the resources of the given nodes by name, without those that do not answer. Pass only online nodes,
- * because luxid asks each of them and waits for one that is down. Throws LuxiError.
+ * Returns the resources of the given nodes, by node name. Nodes that do not answer are left out.
+ * Throws LuxiError.
+ *
+ * Pass only online nodes. luxid contacts every given node, and a dead node delays the answer.
  */
 export async function queryNodeResources(
   call: LuxiCall,

@@ -29,8 +29,8 @@ export const GUESTS_HOOK_REQUEST_SCHEMA = v.variant('kind', [
   v.object({ kind: v.literal('report-guests') }),
   // Checks whether the given node answers over the network, as seen from the node that runs the hook.
   v.object({ kind: v.literal('probe-node'), node: v.string() }),
-  // Reads the metadata of DRBD copies. `accept-outdated` and `mark-outdated` first clear or set the Outdated
-  // state in that metadata: see src/drbd/metadata.ts.
+  // The next three requests report the metadata of DRBD copies (src/drbd/metadata.ts). `accept-outdated`
+  // first clears the Outdated state, and `mark-outdated` first sets it.
   v.object({ kind: v.literal('inspect-copies'), copies: DRBD_COPIES_SCHEMA }),
   v.object({ kind: v.literal('accept-outdated'), copies: DRBD_COPIES_SCHEMA }),
   v.object({ kind: v.literal('mark-outdated'), copies: DRBD_COPIES_SCHEMA }),
@@ -58,18 +58,22 @@ type GuestsQuestion = Extract<
 >;
 
 /**
- * The requests that change something on the node. Send them with `requestGuestOrDrbdChangeOnNode`, which first checks
- * that ganeti-ha is allowed to make the change.
+ * The hook requests that change something on a node.
+ *
+ * Send them with `sendGuestsHookChangeRequest`, which checks that ganeti-ha is allowed to make the change.
  */
 export type MutatingGuestsHookRequest = Exclude<GuestsHookRequest, GuestsQuestion>;
 
 /**
- * The requests that the hook's shell script answers by itself, as lines of text. The master sends them each
- * time that it polls the nodes, so they avoid the cost of starting Node.js.
+ * The requests that the hook answers in its shell script, as lines of text.
+ *
+ * The master sends them in every poll of the nodes, so starting Node.js for them would cost too much.
  */
 export type ShellAnsweredHookRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
 
-/** The DRBD minors of the copies that DRBD would not promote. */
+/**
+ * The minors of the DRBD devices that cannot become Primary, because their data is incomplete or outdated.
+ */
 const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.array(v.number()) });
 
 /** What the hook prints for each request. */
@@ -82,8 +86,8 @@ const GUESTS_ANSWERS = {
     /** Instances that have switched themselves off, for whatever reason. */
     poweredOff: v.array(v.string()),
     /**
-     * The instances in `poweredOff` that may only have rebooted, because their QEMU exits at a guest reboot
-     * just as at a power-off.
+     * The instances in `poweredOff` whose QEMU also exits when the guest reboots. For them, a reboot looks
+     * the same as a power-off.
      */
     exitsAtReboot: v.optional(v.array(v.string())),
   }),

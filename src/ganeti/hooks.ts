@@ -19,9 +19,9 @@ export const RESTORE_HOOKS_REMEDY = advise(
 );
 
 /**
- * Returns the hooks of the package that Ganeti would not run on this host, such as
- * `node-add-pre.d/ganeti-ha`. A hook is normally a symbolic link to the packaged script, but an executable
- * copy with the same content is accepted too.
+ * Returns the ganeti-ha hooks that are not properly installed here, such as `node-add-pre.d/ganeti-ha`.
+ *
+ * An installed hook is a symbolic link to the packaged script, or an identical executable copy.
  */
 export function listMissingHooks(files: Files): string[] {
   const isPresent = (hook: string): boolean => {
@@ -67,8 +67,9 @@ export async function runHookOn(
 }
 
 /**
- * Sends a request to one of our hooks, and validates its JSON answer. A failure has `isHookBroken` if noded
- * answered, but the hook is missing or its answer is invalid.
+ * Sends a request to a ganeti-ha hook on a node, and validates the JSON answer.
+ *
+ * If the hook is missing or its answer is invalid, the returned failure has `isHookBroken` set.
  */
 export async function sendHookRequest<S extends v.GenericSchema>(
   noded: NodedEndpoint,
@@ -93,8 +94,10 @@ export function encodeHookRequestAsEnv(request: object): Readonly<Record<string,
 }
 
 /**
- * Parses the request that `encodeHookRequestAsEnv` has encoded. Returns undefined if it does not match the schema, as may
- * happen if the master runs a newer version of ganeti-ha.
+ * Reads the master's request from a hook's environment variables.
+ *
+ * Returns undefined if the request does not match the schema, for example because the master runs a newer
+ * ganeti-ha.
  */
 export function readHookRequest<T>(vars: Env['vars'], schema: v.GenericSchema<unknown, T>): T | undefined {
   return parseAs(schema, parseJson(vars.GANETI_MAINTD_REQUEST));

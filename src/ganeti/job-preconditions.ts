@@ -28,7 +28,7 @@ const JOB_CONDITIONS = {
   isUnmoved: 'only-if:unmoved',
 } as const;
 
-/** The hooks below `/etc/ganeti/hooks` that check the conditions of `failOverByChangingPrimary`. */
+/** The Ganeti pre-hooks that check the preconditions of the opcodes built by `failOverByChangingPrimary`. */
 const CONDITION_HOOKS = ['instance-start-pre', 'instance-modify-pre'] as const;
 
 /**
@@ -46,8 +46,8 @@ export const INSTANCE_START_GATE_HOOKS = [
 ].map((operation) => `instance-${operation}-pre`);
 
 /**
- * The `--reason` with which an administrator makes a Ganeti command bypass our pre-hook's check that starting
- * or moving an instance is safe.
+ * An administrator passes this as `--reason` to force the start or move of an instance. Our Ganeti pre-hook
+ * then skips its safety check.
  */
 export const FORCED_JOB_REASON = 'ha-force';
 
@@ -58,8 +58,9 @@ export const FORCED_JOB_REASON = 'ha-force';
 export const MAINTD_REASON_TRAIL_TEXT = 'gnt:daemon:maintd';
 
 /**
- * The reason trail text that ganeti-ha adds when it migrates a guest that was already paused. Without this
- * text, the guest is expected to be running after a migration by ganeti-ha.
+ * Marks a migration whose guest was already paused, in the job's reason trail.
+ *
+ * After any other migration by ganeti-ha, the guest is expected to be running.
  */
 export const GUEST_WAS_PAUSED_REASON = 'was-paused';
 
@@ -73,12 +74,12 @@ export function isOpcodeForcedByAdmin(op: Opcode): boolean {
 }
 
 /**
- * Builds an opcode that starts an instance only if its admin state is still `up`, and leaves that state
- * alone. A plain start would undo a shutdown that came while the job waited.
+ * Builds an opcode that starts an instance only if its admin state is still `up`. An administrator may shut
+ * the instance down while the job waits, and a plain start would undo that.
  * Scenario: `a-start-that-waits-does-not-undo-a-shutdown`.
  *
- * `force` lets the instance start without its DRBD secondary, for which Ganeti after 3.1 would wait and then
- * fail (Ganeti issue 1929). The caller must know that the primary copy is good.
+ * The opcode sets `force`, so the caller must know that the primary DRBD copy is good. Without `force`,
+ * versions after Ganeti 3.1 wait for a missing secondary and then fail (Ganeti issue 1929).
  * Scenario: `a-crashed-guest-starts-although-its-mirror-is-cut`.
  */
 export function startInstanceIfAdminUp(instance: string, why: JobReason): Opcode {
@@ -86,17 +87,14 @@ export function startInstanceIfAdminUp(instance: string, why: JobReason): Opcode
   return { ...op, no_remember: true, force: true };
 }
 
-/**
- * Returns the reason text that gives the full name of the expected primary node, for the condition
- * `isUnmoved`.
- */
+/** Returns the reason trail entry that tells our pre-hook which primary node to expect. Pass a full name. */
 function formatPrimary(node: string): string {
   return `primary:${node}`;
 }
 
 /**
  * Builds a failover that runs only if `primary` is still the instance's primary node. Throws
- * OpcodeRefusedError.
+ * InvalidNameInOpcodeError.
  *
  * The precondition is needed because a queued migration of `gnt-node evacuate` becomes a failover when the
  * primary node dies. If that job ran first, an unconditional failover would stop the recovered guest again.
@@ -113,16 +111,18 @@ export function failOverIfPrimaryUnchanged(
 }
 
 /**
- * Builds a failover from an offline node as two opcodes: a change of the primary node, and a start. Throws
- * OpcodeRefusedError.
+ * Builds two opcodes that fail an instance over from an offline node: change its primary node, then start it.
+ * Throws InvalidNameInOpcodeError.
  *
- * Ganeti's own failover locks the offline node until the instance has started. The two steps release that
- * lock before the start, and are less work. The admin state never changes, so after an interruption the
- * instance is started as after a crash.
+ * This is cheaper than Ganeti's own failover, which keeps the offline node locked until the instance has
+ * started.
+ *
+ * If the job is interrupted between the opcodes, the admin state is still `up`. The instance is then
+ * restarted like any crashed guest.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  *
- * @param target The new primary node, which for DRBD must be the secondary. Ganeti checks nothing about it
- *   before it moves the instance: see src/repair/rules/failover-order.ts.
+ * @param target The new primary node. For DRBD it must be the secondary. Ganeti does not check this node: see
+ *   src/repair/rules/failover-order.ts.
  */
 export function failOverByChangingPrimary(
   instance: string,
@@ -138,10 +138,11 @@ export function failOverByChangingPrimary(
 }
 
 /**
- * Builds the opcodes that move a stopped instance away from an online node which cannot open its disks. They
- * change the primary node directly, because Ganeti's failover would fail when it tries to close the disks on
- * the old node. Ganeti and our pre-hook both make sure that the guest has no process. Throws
- * OpcodeRefusedError.
+ * Builds the opcodes that give a stopped instance a new primary node and start it there.
+ * Throws InvalidNameInOpcodeError.
+ *
+ * Use it when the old primary is online, but cannot open the instance's disks. Ganeti's failover would fail
+ * when closing the disks there. Ganeti and our pre-hook both check that the guest is not running.
  * Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
  */
 export function changePrimaryIfStillOnNode(
@@ -163,8 +164,10 @@ export interface InstanceStateInHook {
 }
 
 /**
- * Returns why an opcode must no longer run, or undefined if its conditions hold or ganeti-ha did not submit
- * it.
+ * Checks the preconditions in an opcode's reason trail, such as `only-if:unmoved`. Only opcodes submitted by
+ * ganeti-ha are checked.
+ *
+ * @returns Why the opcode must not run, or undefined if it may.
  */
 export function findViolatedPrecondition(op: Opcode, instance: InstanceStateInHook): string | undefined {
   const { isUp, primary, isPrimaryOffline, secondary } = instance;
@@ -185,9 +188,9 @@ export function findViolatedPrecondition(op: Opcode, instance: InstanceStateInHo
 }
 
 /**
- * Whether this master can safely replace Ganeti's failover by a change of the primary node and a start
- * (`failOverByChangingPrimary`). Our hooks must be installed to check the preconditions. The site must have no failover
- * hooks, because those would be skipped and may be needed to prepare the storage or the network.
+ * Whether this master may fail instances over with `modify --new-primary` and a start. Both must be true:
+ * - Our pre-hooks are installed. They check the job's preconditions.
+ * - The site has no failover hooks. They would be skipped, but may be needed to prepare storage or network.
  */
 export function canFailOverByChangingPrimary(files: Pick<Files, 'list'>): boolean {
   return (

@@ -18,9 +18,10 @@ export interface JobWaitOptions {
 }
 
 /**
- * Polls the jobs until they end, the time is over, or the wait is stopped. Returns their last known outcome.
- * A job that is missing in the answer of `queryOutcomes` is asked for again. Throws what `queryOutcomes`
- * throws.
+ * Polls Ganeti jobs until they end, `timeoutMs` passes or `stopped` resolves. Returns the last known outcome
+ * of each job.
+ *
+ * A job that `queryOutcomes` omits counts as unfinished. Exceptions from `queryOutcomes` are not caught.
  */
 export async function waitForJobs(
   clock: Clock,

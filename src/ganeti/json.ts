@@ -10,9 +10,9 @@ export function parseJson(text = ''): unknown {
 }
 
 /**
- * Returns a value as validated by a schema, or undefined if it does not match. The schema is called through
- * the Standard Schema interface, so that this module does not import valibot, whose loading would slow down
- * every `monitor`.
+ * Validates a value against a valibot schema. Returns the parsed value, or undefined if it does not match.
+ *
+ * Importing valibot here would slow down every `monitor`, so the schema's `~standard` interface is used.
  */
 export function parseAs<S extends GenericSchema>(schema: S, value: unknown): InferOutput<S> | undefined {
   const result = schema['~standard'].validate(value);
@@ -30,9 +30,12 @@ export function asRecord(value: unknown): Readonly<Record<string, unknown>> {
 }
 
 /**
- * Returns JSON in printable ASCII. noded counts the characters of a request instead of its bytes. With a
- * non-ASCII character it would wait for more data and never answer (observed with Ganeti 3.0.2). In the
- * output of a hook noded would escape such a character, which damages the JSON.
+ * Serializes a value as JSON in printable ASCII.
+ *
+ * noded mishandles other characters:
+ * - In a request, it counts characters instead of bytes, and waits forever for more data (observed with
+ *   Ganeti 3.0.2).
+ * - In a hook's output, it escapes them in a way that breaks the JSON.
  */
 export function toAsciiJson(value: unknown): string {
   const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;

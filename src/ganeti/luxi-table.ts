@@ -14,8 +14,12 @@ export const STRING_LIST_SCHEMA = v.pipe(v.array(v.string()), v.readonly());
 type LuxiTable = 'node' | 'instance' | 'group' | 'job' | 'lock' | 'filter';
 
 /**
- * Returns the rows of a table, unchecked, without the cells that have no value. For a live field luxid asks
- * the nodes, and waits for those that are down. `filter` has the form in Language.hs:205. Throws LuxiError.
+ * Sends a `Query` to luxid, and returns the unvalidated rows. Fields without a value are left out.
+ * Throws LuxiError.
+ *
+ * Live fields, such as `mfree`, make luxid contact the nodes. A dead node then delays the answer.
+ *
+ * @param filter A filter in Ganeti's query language (Language.hs:205).
  */
 export async function queryTable(
   call: LuxiCall,

@@ -9,8 +9,8 @@ import { isGanetiHaOpcode } from './jobs.ts';
 /** The opcodes of a multi-instance job that belong to one instance, presented as a job of their own. */
 export interface PerInstanceJobPart extends Job {
   /**
-   * When the running opcode began, if it belongs to another instance of the same job and this instance's
-   * opcodes wait behind it. The time is in milliseconds since the epoch.
+   * Set while this instance waits for another instance's opcode in the same job. It is the start time of that
+   * opcode, in milliseconds since the epoch.
    */
   readonly heldSinceMs?: number | undefined;
 }
@@ -59,16 +59,19 @@ function cutPart(job: Job, start: number, end: number): PerInstanceJobPart {
 }
 
 /**
- * How long an instance's opcodes may wait behind one opcode of another instance in the same job before they
- * are considered stalled. Starting an instance takes seconds, but Ganeti waits 15 minutes for a start that
- * hangs (lib/rpc_defs.py, instance_start).
+ * How long one opcode of a multi-instance job may run before the instances behind it count as stalled.
+ *
+ * Starting an instance takes seconds, but Ganeti waits 15 minutes if the start hangs (lib/rpc_defs.py,
+ * instance_start).
  */
 const MAX_HELD_MS = 60_000;
 
 /**
- * Whether an instance's part of a multi-instance job waits behind an opcode that hangs. The part is then
- * ignored, and the instance gets a new job. The instance cannot be moved twice, because whichever job runs
- * second fails its precondition that the primary node is offline: see `failOverByChangingPrimary`.
+ * Whether an instance is stuck behind a hanging opcode in a multi-instance job. Such an instance gets a new
+ * job.
+ *
+ * The two jobs cannot both move the instance. Each requires the primary node to be offline, which is no
+ * longer true after the first move.
  * Scenario: `a-start-that-hangs-in-a-shared-job-keeps-no-other-guest-down`.
  */
 export function isJobPartStalled(

@@ -11,18 +11,17 @@ export function isSameNode(name: string, otherName: string): boolean {
   return name !== '' && name.length === otherName.length && name.toLowerCase() === otherName.toLowerCase();
 }
 
-/**
- * Returns the name as the list spells it, so that it can be compared with `===`. Returns it unchanged if it
- * is not in the list.
- */
+/** Returns the entry of `listed` that equals `name`, ignoring case. Without a match, returns `name`. */
 export function normalizeNodeNameCase(listed: readonly string[], name: string): string {
   return listed.find((listedName) => isSameNode(listedName, name)) ?? name;
 }
 
 /**
- * Resolves a name as a user typed it: returns the listed name that equals it, or else the only one with that
- * short name. Names in Ganeti's jobs need the same resolution, because a job keeps the typed name until it
- * starts (observed with Ganeti 3.0.2).
+ * Expands a typed name, such as `h3`, to its entry in `names`, such as `h3.example.com`. Returns undefined if
+ * the name is unknown or ambiguous.
+ *
+ * Use it for names in Ganeti jobs too. A job keeps the typed name until it starts (observed with Ganeti
+ * 3.0.2).
  */
 export function resolveName(typed: string, names: readonly string[]): string | undefined {
   const exact = names.find((name) => isSameNode(name, typed));
@@ -32,7 +31,7 @@ export function resolveName(typed: string, names: readonly string[]): string | u
   return more.length === 0 ? only : undefined;
 }
 
-/** The node attribute with which an administrator says which Ganeti node a Pacemaker node is. */
+/** The Pacemaker node attribute in which an administrator can set the node's Ganeti name. */
 export const GANETI_NAME_ATTRIBUTE = 'ganeti-name';
 
 /** The fields of a Pacemaker node that are needed to match it to a Ganeti node. */
@@ -107,9 +106,10 @@ function findExactName(nodes: readonly PacemakerNodeIdentity[], name: string): N
 }
 
 /**
- * Returns the unmatched Pacemaker nodes that fit a Ganeti name by short name, which indicates a renamed host.
- * If h3.example.com was renamed to h3, its old entry stays in Pacemaker, offline forever. Trusting the exact
- * match with that entry would make a live node look dead.
+ * Looks for a second Pacemaker entry of a Ganeti node, by comparing short names.
+ *
+ * For example, after h3.example.com is renamed to h3, Pacemaker keeps the old entry as offline forever.
+ * Ganeti's name matches that old entry exactly, so the live node would look dead.
  */
 function findOldEntries(
   unmatched: readonly PacemakerNodeIdentity[],
@@ -119,8 +119,12 @@ function findOldEntries(
 }
 
 /**
- * Returns the still unmatched Pacemaker nodes (`free`) that fit a Ganeti name by short name or by their
- * `ganeti-name` attribute. If a short name fits several Ganeti nodes, the attribute selects among them.
+ * Finds the possible Pacemaker nodes for a Ganeti node that has no exact match.
+ *
+ * Short names are compared first. The attribute `ganeti-name` decides if that gives no match, or if several
+ * Ganeti nodes share the short name.
+ *
+ * @param free The Pacemaker nodes that are not matched yet.
  */
 function findShortName(
   free: readonly PacemakerNodeIdentity[],

@@ -83,8 +83,8 @@ function isPath(value: unknown): value is string {
 }
 
 /**
- * The text prefixes that mark a node requirement as storage instead of a plain path. Storage requirements are
- * checked with calls to noded.
+ * The prefixes of storage requirements, as in `the volume group xenvg`. These are checked by noded calls. A
+ * requirement without a prefix is a path.
  */
 const STORAGE_PREFIXES = {
   folder: 'the storage folder ',
@@ -117,9 +117,9 @@ function listDiskNeeds(disk: StoredDisk | undefined): readonly string[] {
 }
 
 /**
- * Returns the kinds of storage of an instance for which it cannot be verified that all nodes see the same
- * data: the name of each `ext` provider, and `blockdev` for a device whose path is not a unique ID such as
- * those in /dev/disk/by-id.
+ * Returns the storage of an instance that may not hold the same data on every node:
+ * - for an `ext` disk, the name of its provider;
+ * - for a block device, `blockdev`, unless its path is a unique ID such as those in /dev/disk/by-id.
  */
 export function listStorageNotProvablyShared(
   { instance, source }: InstancePlacementConfig,
@@ -286,17 +286,19 @@ export interface UnmetRequirementsByNode {
 }
 
 /**
- * The time that nodes get to report their unmet requirements: for the first instance, for each further one,
- * and at most. The times are short, because failed guests stay down during the wait, and an idle node answers
- * within tenths of a second.
+ * The timeout for asking nodes whether they can run instances. It is `first` for one instance, and grows by
+ * `eachFurther` per additional instance, up to `max`.
+ *
+ * It is short, because failed guests stay down meanwhile. An idle node answers in tenths of a second.
  */
 const ANSWER_MS = { first: 3_000, eachFurther: 400, max: 20_000 } as const;
 
 /**
- * Returns how long to wait for the nodes to report whether they can run this many instances. The timeout
- * grows with the number of instances, because so does the cost of missing reports: the instances are then
- * failed over one at a time, and Ganeti's allocator queries all nodes for each. A master that is busy marking
- * a node offline may need over 3 s to report (`npm run bench -- size`).
+ * Returns how long to wait for the nodes to report whether they can run the given number of instances.
+ *
+ * Without the reports, the instances fail over one at a time, each with a slow run of Ganeti's allocator. So
+ * more instances justify a longer wait. The master's own report can take over 3 s while it marks a node
+ * offline (`npm run bench -- size`).
  * Scenario: `many-failovers-wait-for-the-answers-of-busy-nodes`.
  */
 export function computeRequirementsTimeoutMs(instances: number): number {
@@ -339,11 +341,11 @@ export async function checkRequirementsOnNodes(
 }
 
 /**
- * Returns a message that names something which the instance needs and the node lacks, or undefined if nothing
+ * Returns why a node cannot run an instance, such as `h2 cannot use /dev/sdb`. Returns undefined if nothing
  * is known to be missing.
  *
- * @param getsDisks Whether the node is to get new disks. A missing volume group is reported only then,
- *   because for an existing mirror DRBD's own state shows better whether the disk works.
+ * @param getsDisks Whether new disks will be created on the node. If not, a missing volume group is ignored:
+ *   DRBD's state is the better test of an existing disk.
  */
 export function findUnmetRequirement(
   survey: UnmetRequirementsByNode | undefined,

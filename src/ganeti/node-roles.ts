@@ -44,9 +44,12 @@ export function readOfflineHistoryTags(tags: readonly string[]): OfflineAndReadm
 }
 
 /**
- * Returns the tag which records that ganeti-ha has marked a node offline. `serial` is the node's current
- * serial number. The tag contains the serial that the node will have once the job has set both the offline
- * flag and this tag, so that any later change to the node can be detected.
+ * Returns the node tag which records that ganeti-ha has marked the node offline.
+ *
+ * The tag holds the serial that the node will have after the offline flag and the tag are set. A different
+ * serial later shows that the node was changed again.
+ *
+ * @param serial The node's current serial.
  */
 export function formatOfflinedTag(serial: number): string {
   return `${TAG_PREFIX}offlined:${serial + SERIAL_STEPS_OF_ROLE_CHANGE + SERIAL_STEPS_OF_TAG_CHANGE}`;
@@ -73,9 +76,10 @@ export interface CandidatePoolNode {
 }
 
 /**
- * Returns true if marking this node offline fails with "Not enough master candidates" unless `auto_promote`
- * is set. The rule is Ganeti's own (lib/cmdlib/node.py:641, lib/config GetMasterCandidateStats). Enough
- * candidates must remain: as many as the pool size, or all eligible nodes if there are fewer.
+ * Whether marking a node offline needs `auto_promote`, to avoid the error "Not enough master candidates".
+ *
+ * This follows Ganeti's rule (lib/cmdlib/node.py:641, lib/config GetMasterCandidateStats). The number of
+ * remaining candidates must be at least min(pool size, eligible nodes).
  */
 export function needsAutoPromote(
   node: string,

@@ -13,8 +13,8 @@ export interface JobReason {
   /** The current time from `Env.clock.now()`. */
   readonly nowMs: number;
   /**
-   * The job's rate limits, by name. Ganeti runs at most the given number of jobs with the same limit at a
-   * time (doc/design-optables.rst, "Ad-Hoc Rate Limiting").
+   * The job's rate limits. For example, with `{ moves: 2 }` Ganeti runs at most two jobs labelled `moves` at
+   * a time (doc/design-optables.rst, "Ad-Hoc Rate Limiting").
    */
   readonly limits?: Readonly<Record<string, number>>;
   /**
@@ -85,8 +85,9 @@ function toAscii(text: string): string {
 const NAME_PARAMETER = /^(name|instance_name|node_names?|nodes|pnode|remote_node|target_node)$/;
 
 /**
- * Throws OpcodeRefusedError unless every name in the parameters is well-formed. With an empty name
- * OP_OOB_COMMAND would act on every node, and a text with spaces could be several names.
+ * Throws InvalidNameInOpcodeError if a node, instance or group name in the parameters is malformed.
+ *
+ * An empty name would make OP_OOB_COMMAND act on every node. A name with spaces could be several names.
  */
 function checkNames(opId: string, parameters: OpcodeParameters): void {
   const names = Object.entries(parameters)
@@ -99,9 +100,11 @@ function checkNames(opId: string, parameters: OpcodeParameters): void {
 }
 
 /**
- * Builds the opcode that marks a node offline. Set `autoPromote` only if `needsAutoPromote` returns true,
- * because the job then locks all nodes (lib/cmdlib/node.py:533). Ganeti refuses to mark the master offline,
- * and changes nothing for a node that is already offline.
+ * Builds the opcode that marks a node offline. Ganeti refuses it for the master. It has no effect on a node
+ * that is already offline.
+ *
+ * `autoPromote` makes the job lock all nodes (lib/cmdlib/node.py:533). Set it only if `needsAutoPromote`
+ * returns true.
  */
 export function offlineNode(node: string, { autoPromote }: { autoPromote: boolean }, why: JobReason): Opcode {
   const parameters = { node_name: node, force: false, offline: true, auto_promote: autoPromote };
@@ -122,21 +125,24 @@ interface NodeFlagChanges {
 }
 
 /**
- * Builds the opcode that drains or undrains a node, or sets it online again. Ganeti may promote a node that
- * returns to service to master candidate, even if it is not master capable (Ganeti issue 1682). To drain a
- * candidate, set `auto_promote` by the same rule as for `offlineNode`. Ganeti does not set a node online if
- * its noded does not answer (lib/cmdlib/node.py:712).
+ * Builds the opcode that drains a node, undrains it, or sets it online again.
+ *
+ * - Draining a master candidate may need `auto_promote`: see `needsAutoPromote`.
+ * - Setting a node online fails if its noded does not answer (lib/cmdlib/node.py:712).
+ * - Ganeti may make a returning node a master candidate, even if it is not master capable (Ganeti issue
+ *   1682).
  */
 export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReason): Opcode {
   return opcode('OP_NODE_SET_PARAMS', { node_name: node, force: false, auto_promote: false, ...change }, why);
 }
 
 /**
- * Builds the opcode that runs a node's out-of-band program with `power-off`.
+ * Builds the opcode that powers a node off through its out-of-band program.
  *
- * Ganeti refuses it for the master, and for a node that is not offline (`ignore_status` is false,
- * lib/cmdlib/misc.py:117), so use `withSuccessDependency` with the job that marks the node offline. The job
- * succeeds even if the power-off failed, so check its result with `parseOobResults`.
+ * The node must be offline and must not be the master (lib/cmdlib/misc.py:117). Use `withSuccessDependency`
+ * to wait for the job that marks it offline.
+ *
+ * Check the result with `parseOobResults`, because the job succeeds even if the power-off fails.
  */
 export function powerOffNode(node: string, why: JobReason): Opcode {
   const command = { command: 'power-off', timeout: 60, ignore_status: false, power_delay: 2.0 };
@@ -277,8 +283,8 @@ export function replaceSecondary(
 export type MoveDestination =
   | { readonly kind: 'secondary' }
   /**
-   * A named node. That is faster than an allocator, because Ganeti locks two nodes instead of all (observed
-   * with Ganeti 3.0.2).
+   * An explicit target node. Ganeti then locks only two nodes, which is faster. With an allocator it locks
+   * all nodes (observed with Ganeti 3.0.2).
    */
   | { readonly kind: 'node'; readonly name: string }
   /** The node that the allocator `by` chooses. */
@@ -393,9 +399,10 @@ export function reinstall(
 
   const ops: Opcode[] = [];
   if (isUp) {
-    // Begin with a dry run, in case the lost node is set online again while this job waits for its locks. The
-    // job then fails before the shutdown, because Ganeti recreates the disks of an instance that is up only
-    // if its node is offline and there is enough space (instance_storage.py:983; observed with Ganeti 3.0.2).
+    // The lost node may be set online again while this job waits for its locks. The dry run then fails the
+    // job before anything is changed. For an instance marked `up`, Ganeti recreates disks only if the primary
+    // node is offline. The dry run also checks the free space (instance_storage.py:983; observed with Ganeti
+    // 3.0.2).
     ops.push({ ...recreate, dry_run: true });
     // Marking the instance as down keeps it from being started with empty disks. The reinstallation requires
     // that too (instance_operation.py:359).

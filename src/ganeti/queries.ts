@@ -75,7 +75,7 @@ export interface JobFilter {
 interface FilteredJob {
   readonly id: number;
   readonly opcode: string;
-  /** The source of the job's first reason. */
+  /** The program that submitted the job, from the first entry of its reason trail. */
   readonly source: string | undefined;
 }
 
@@ -211,9 +211,7 @@ export interface GanetiNode extends CandidatePoolNode {
   /** The node's UUID, which also appears in the names of its locks. */
   readonly uuid: string;
   readonly role: (typeof ROLES)[keyof typeof ROLES];
-  /**
-   * The power state that Ganeti remembers from the last out-of-band command, if the node has such a program.
-   */
+  /** Ganeti's recorded power state of the node. Undefined if the node has no out-of-band program. */
   readonly powered: boolean | undefined;
   /** The serial number of the node's entry, which rises with every change. */
   readonly serial: number;

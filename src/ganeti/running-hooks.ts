@@ -15,17 +15,15 @@ export interface RunningHook {
   readonly opId: string;
   /** The full name of the node or instance on which the opcode acts. */
   readonly target: string;
-  /**
-   * How long noded has been running the scripts of this hook's directory, including earlier ones, in
-   * milliseconds.
-   */
+  /** The milliseconds since noded began to run the first script in this hook's directory. */
   readonly ageMs: number;
 }
 
 /**
- * Returns the hooks that are running for jobs on this host. noded forks a process for each request, which
- * starts the scripts of a folder, one after the other (lib/backend.py, HooksRunner). Only these descendants
- * of noded are examined, so that another user's process cannot pose as a hook.
+ * Returns the Ganeti hooks that are running on this host.
+ *
+ * noded forks a child for each request, and that child runs the hook scripts (lib/backend.py, HooksRunner).
+ * Only noded's grandchildren are examined, so another user's process cannot pose as a hook.
  */
 export function listRunningHooks(env: Env): readonly RunningHook[] {
   const noded = readDaemonState(env, 'ganeti-noded');

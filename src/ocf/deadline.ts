@@ -3,9 +3,10 @@
 import type { Clock, Env, Net, NetResult, SocketStream } from '../env/env.ts';
 
 /**
- * The time that is left for an action. The deadline is earlier than Pacemaker's timeout, at which the agent
- * would be killed and the reason for its failure lost. A deadline uses the monotonic clock, because a time
- * server may set the wall clock while a host boots.
+ * The time by which an OCF action must finish.
+ *
+ * It comes before Pacemaker's timeout, so that the agent can report why it failed before being killed. It
+ * uses the monotonic clock, because NTP may step the wall clock during boot.
  */
 export interface Deadline {
   /** Returns the milliseconds that are left, or 0 after the deadline. */
@@ -14,7 +15,10 @@ export interface Deadline {
   cap(ms: number): number;
 }
 
-/** Starts a deadline that ends `marginMs` before Pacemaker's timeout, but leaves at least half of the timeout. */
+/**
+ * Starts a deadline that ends `marginMs` before Pacemaker's timeout. The margin is capped at half of the
+ * timeout.
+ */
 export function startDeadline(clock: Clock, timeoutMs: number, marginMs = 2_000): Deadline {
   const endMs = clock.monotonic() + Math.max(timeoutMs - marginMs, timeoutMs / 2);
   const left = (): number => Math.max(0, endMs - clock.monotonic());
@@ -23,9 +27,10 @@ export function startDeadline(clock: Clock, timeoutMs: number, marginMs = 2_000)
 }
 
 /**
- * Returns an `Env` in which commands and network calls end at the deadline, and none starts after it. Timeouts of
- * single steps are not enough: together they can exceed Pacemaker's timeout, and Pacemaker kills the agent. `sleep`
- * is not shortened, because a loop that waits for the deadline would then use all CPU time.
+ * Returns an `Env` whose commands and network calls all time out at the deadline. Their individual timeouts
+ * could otherwise add up to more than Pacemaker allows.
+ *
+ * `sleep` is not cut short, because that could turn a polling loop into a busy loop.
  */
 export function limitEnvToDeadline(env: Env, deadline: Deadline): Env {
   return {

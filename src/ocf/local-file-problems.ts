@@ -6,18 +6,30 @@ import type { Problem } from '../problems/problem.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import { type ActionResult, actionFailure } from './result.ts';
 
-/** Returns the problem of a node that belongs to no Ganeti cluster. `consequence` says what was not done. */
+/**
+ * Builds the problem "this node belongs to no Ganeti cluster".
+ *
+ * @param consequence The end of the message, such as `the role was not started`.
+ */
 export function describeNodeWithoutCluster(consequence: string): Problem {
   const text = `No Ganeti cluster below ${GANETI_DATA_DIR}; ${consequence}.`;
   return { code: Reason.noCluster, text };
 }
 
-/** Returns the problem of unusable ssconf files. `found` says what is wrong, and `consequence` what was not done. */
+/**
+ * Builds the problem for unusable ssconf files.
+ *
+ * @param found What is wrong with the files.
+ * @param consequence The end of the message, such as `the role was not started`.
+ */
 export function describeBadSsconf(found: string, consequence: string, remedy?: Remedy): Problem {
   return { code: Reason.ssconfUnreadable, text: `${found}; ${consequence}.`, remedy };
 }
 
-/** Returns the failure of an action that cannot read or write the file that says whether its role is started. */
+/**
+ * Builds the OCF failure for an inaccessible state file. That file records whether the resource is started on
+ * this node.
+ */
 export function failForInaccessibleStateFile(access: 'read' | 'write', message: string): ActionResult {
   const text =
     access === 'read'

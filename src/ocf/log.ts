@@ -33,9 +33,11 @@ interface BufferedLog {
 }
 
 /**
- * Creates a log that behaves like the shell library of resource-agents. Lines go to syslog, or to standard
- * error on a terminal or without `HA_LOGFACILITY`. `HA_LOGFILE` gets a copy. Debug lines are dropped unless
- * `HA_debug` is above 0, or the resource has `debug=true`.
+ * Creates a log that behaves like `ocf_log` in resource-agents:
+ * - Lines normally go to syslog.
+ * - On a terminal, or if `HA_LOGFACILITY` is unset, they go to standard error instead.
+ * - The file `HA_LOGFILE` gets a copy.
+ * - Debug lines need `HA_debug` above 0, or the resource parameter `debug=true`.
  */
 export function createBufferedLog(stderr: StandardError): BufferedLog {
   const lines: BufferedLine[] = [];

@@ -36,7 +36,7 @@ export type ActionResult = (
   | { readonly code: 0 | 7 | 8; readonly reason?: Problem }
   | { readonly code: Exclude<ExitCode, 0 | 7 | 8>; readonly reason: Problem }
 ) & {
-  /** All problems that a monitor has found, if there are others than `reason`. */
+  /** All problems that a `monitor` has found. It can be omitted if `reason` is the only one. */
   readonly found?: readonly Problem[];
 };
 
@@ -110,10 +110,12 @@ export function formatExitReason(reason: Problem): string {
 const MIN_SHOWN_BYTES = 20;
 
 /**
- * Fits a problem into an exit reason by truncating its description. A remedy that does not fit is replaced by
- * a pointer to `gnt-ha`, because half a command is worse than none. The codes of the monitor's other problems
- * are kept in preference to the remedy, because one of them may be the only sign in Pacemaker that a recovery
- * is stuck.
+ * Shortens a problem to fit Pacemaker's exit reason.
+ *
+ * The description is truncated first. If that is not enough, the remedy is replaced by `See: gnt-ha …`,
+ * because half a command is worse than none.
+ *
+ * The suffix `(also: GNH…)` is dropped last. It may be the only sign in Pacemaker that a recovery is stuck.
  */
 function shortenReason(reason: Problem): string {
   const { furtherCodes = [], ...problem } = reason;

@@ -33,7 +33,7 @@ export interface Agent {
   readonly name: string;
   metadata(): Promise<string>;
   readonly actions: Readonly<Record<string, () => Promise<ActionHandler>>>;
-  /** Loads the fallback for a `stop` handler that throws. The fallback only records that the role is stopped. */
+  /** Loads a function that merely records the resource as stopped. It is the last resort if `stop` throws. */
   readonly giveUp: () => Promise<(env: Env) => Attempt>;
   /**
    * Stores all problems that an action has found, for the cluster status. Pacemaker itself keeps only a
@@ -108,10 +108,7 @@ function refuseUnknownAction(agent: Agent, { action }: OcfCall): ActionResult {
   return { code: ExitCode.unimplemented, reason: { code: Reason.unknownAction, text, remedy } };
 }
 
-/**
- * Runs an action's handler. If the handler fails after it has encountered a fault that an administrator
- * simulates, the failure is marked as simulated.
- */
+/** Runs an action's handler. Marks a failure as simulated if the handler hit a fault from simulate.d. */
 async function runWithSimulations(handler: ActionHandler, context: ActionContext): Promise<ActionResult> {
   let isMet = false;
   const active: SimulatedFaults['active'] = (condition) => {

@@ -31,10 +31,7 @@ export interface SimulatedFaults {
    * being simulated.
    */
   active(condition: SimulatedCondition): string | undefined;
-  /**
-   * A message for each file in simulate.d that has no effect because it is invalid, for example by its name
-   * or owner.
-   */
+  /** Why files in simulate.d were rejected, for example for a wrong name or owner. One message per file. */
   readonly refused: readonly string[];
 }
 
@@ -50,9 +47,13 @@ const AGENTS = ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'];
 export const NO_SIMULATED_FAULTS: SimulatedFaults = { active: () => undefined, refused: [] };
 
 /**
- * Reads the simulation files for one agent. A file named `CONDITION` applies to all agents, and one named
- * `AGENT.CONDITION` to that agent. The files and their directory must belong to root and be writable only by
- * root, because a simulation can stop the whole cluster. Never throws: Pacemaker fences a node if `stop` fails.
+ * Reads the simulated faults for one agent from simulate.d. A file named `FAULT` applies to all agents, and
+ * `AGENT.FAULT` to one agent.
+ *
+ * Only root may own or be able to write the files and their directory, because a simulation can stop the
+ * whole cluster.
+ *
+ * Never throws, because Pacemaker fences a node on which `stop` fails.
  */
 export function readSimulatedFaults(env: Env, agentName: string): SimulatedFaults {
   const texts = new Map<SimulatedCondition, string>();
@@ -137,9 +138,11 @@ function isTrusted(stat: StatResult, kind: 'file' | 'directory', uid: number): b
 }
 
 /**
- * Returns when a simulation expires, in milliseconds since the epoch; the result can be infinite.
- * Its file may contain `until 2026-01-31T12:00:00Z` or `for 30m` (s, m or h after the modification time).
- * All other lines are ignored.
+ * Returns when a simulated fault expires, in milliseconds since the epoch. The result can be Infinity.
+ *
+ * A line in the fault's file can override the default lifetime:
+ * - `until 2026-01-31T12:00:00Z`
+ * - `for 30m`, counted from the file's mtime. The units are s, m and h.
  */
 function readExpiry(content: string, mtimeMs: number): number {
   for (const line of content.split('\n')) {

@@ -5,9 +5,12 @@ import { DEFAULT_REMEDIES } from './remedies.ts';
 import { formatRemedy, formatWithRemedy, type Remedy, transformRemedyTexts } from './remedy.ts';
 
 /**
- * Something that is wrong in the cluster. The program must recognize a problem by its `code`, its `cause` and
- * the affected object (`node`, `instances`, `job` or `topic`), never by its `text`. A problem that names no
- * object concerns the whole cluster, or the node whose agent has found it.
+ * Something that is wrong in the cluster.
+ *
+ * `node`, `instances`, `job` and `topic` say what is affected. If none is set, the problem concerns the whole
+ * cluster or the reporting node.
+ *
+ * To identify a problem, use those fields, `code` and `cause`. Never match on `text`.
  */
 export interface Problem {
   readonly code: ReasonCode;
@@ -18,7 +21,7 @@ export interface Problem {
    * with `getRemedy`, which falls back to that default.
    */
   readonly remedy?: Remedy | undefined;
-  /** A key for what has caused the problem. Problems with the same code and cause are shown as one. */
+  /** An identifier of the underlying cause. Problems with the same `code` and `cause` are shown as one. */
   readonly cause?: string | undefined;
   /**
    * The codes of other problems that the same monitor has found. They are appended to this problem's message,

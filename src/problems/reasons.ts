@@ -26,7 +26,10 @@ export function isReasonCode(text: string): text is ReasonCode {
   return Object.hasOwn(REASON_CODE_DEFINITIONS, text);
 }
 
-/** Returns a predicate for problems whose code has any of the given traits, origins or severities. */
+/**
+ * Returns a test for whether a problem's reason code has any of the given categories, reporting sources or
+ * severities. For example, `('critical', 'planned')` matches critical problems and planned work.
+ */
 export function createReasonCodeFilter(
   ...wanted: readonly (ReasonCodeCategory | ProblemReportingSource | Severity)[]
 ): (problem: { readonly code: ReasonCode }) => boolean {

@@ -3,8 +3,8 @@
 /** One thing that an administrator can do. */
 export interface RemedyStep {
   /**
-   * The advice as a sentence or, if the step has a command, the words that introduce the command, such as
-   * `Boot it, then run`. The formatter adds the colon.
+   * The advice. If the step has a command, this text introduces it, as in `Boot it, then run`. Leave out the
+   * colon.
    */
   readonly text: string;
   /** A shell command. Words in capitals, such as `NODE`, are placeholders. */
@@ -23,7 +23,7 @@ export const RUN_ON_MASTER = 'the master';
  * Returns a remedy with one step. Spread several into an array to combine them.
  *
  * @example
- * advise('Boot it, then run', 'gnt-ha readmit h3', THE_MASTER)
+ * advise('Boot it, then run', 'gnt-ha readmit h3', RUN_ON_MASTER)
  * // Boot it, then run on the master: gnt-ha readmit h3
  */
 export function advise(text: string, command?: string, host?: string): Remedy {

@@ -21,7 +21,7 @@ export function writeMasterName(env: Env, master: string): Attempt {
   return writeSsconf(env, 'master_node', [master]);
 }
 
-/** What a node needs to know in order to accept a master. */
+/** What a node needs in its ssconf to accept RPC calls from a new master. */
 export interface MasterNameAndCertificates {
   readonly master: string;
   /** The lines of `ssconf_master_candidates_certs` on that master. */
@@ -29,11 +29,12 @@ export interface MasterNameAndCertificates {
 }
 
 /**
- * Turns this node into a regular node of the given master. Like Ganeti's demotion of a candidate
- * (lib/backend.py, DemoteFromMC), it leaves no configuration here. The list of candidates is written last, so
- * that an interrupted call is noticed and can be repeated.
+ * Makes this node a regular node (not a master candidate) under the given master.
  *
- * @returns The new path of the configuration, or undefined if this node had none.
+ * config.data is moved aside, since a regular node has none (lib/backend.py, DemoteFromMC). The ssconf list
+ * of candidates is written last, so that an interrupted demotion is noticed and can be repeated.
+ *
+ * @returns The new path of config.data, or undefined if this node had no such file.
  */
 export function demoteSelfToRegularNode(
   env: Env,
@@ -67,10 +68,12 @@ export function demoteSelfToRegularNode(
 const AUTHORIZED_KEYS = '/root/.ssh/authorized_keys';
 
 /**
- * Adds the SSH keys of the master candidates to root's authorized_keys on this node. Ganeti removes the key
- * of a node that it marks offline, and a master whose key was removed here cannot log in to restore it
- * (observed with Ganeti 3.0.2). The keys are taken from the `UUID KEY` lines of `ganeti_pub_keys`, which has
- * none if the site manages SSH keys itself.
+ * Adds the SSH keys of the master candidates to root's authorized_keys on this node.
+ *
+ * Ganeti removes a node's key when it marks that node offline. If that node is now the master, it cannot log
+ * in here to restore its key (observed with Ganeti 3.0.2).
+ *
+ * The keys come from `ganeti_pub_keys`. That file has no keys if the site manages SSH itself.
  */
 function authorizeCandidates(env: Env, certificates: readonly string[]): Attempt {
   const candidates = certificates.map((line) => line.split('=')[0]);

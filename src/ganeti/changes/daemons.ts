@@ -23,9 +23,10 @@ const POLL_MS = 50;
 const SYSTEMD_POLL_MS = 1000;
 
 /**
- * Waits until the daemon runs, systemd has given up, or `budgetMs` is over. Under systemd,
- * `daemon-util start` returns before the daemon is ready, because upstream's units have Type=simple. luxid
- * and wconfd write their pid file only after the vote (genericMain in Daemon.hs).
+ * Waits up to `budgetMs` for a daemon to run. Returns early if systemd gives up starting it.
+ *
+ * Under systemd, `daemon-util start` returns before the daemon is ready, because Ganeti's units have
+ * Type=simple. luxid and wconfd write their pid files only after the master vote (Daemon.hs, genericMain).
  */
 async function awaitDaemon(env: Env, daemon: Daemon, budgetMs: number): Promise<DaemonProcessState> {
   const endMs = env.clock.monotonic() + budgetMs;
@@ -72,9 +73,9 @@ export async function runDaemonUtil(
 }
 
 /**
- * Stops one daemon within `budgetMs`, even if it hangs. First it uses daemon-util, then SIGTERM and SIGKILL.
- * It sends signals only to a process that is surely this daemon. The result depends on whether the process is
- * gone, not on the exit code of daemon-util.
+ * Stops a daemon within `budgetMs`, even if it hangs. Succeeds if the process is gone afterwards.
+ *
+ * Tries daemon-util, then SIGTERM, then SIGKILL. Signals go only to a PID that is verified to be the daemon.
  */
 export async function stopDaemon(env: Env, daemon: Daemon, budgetMs = 8000): Promise<DaemonStartStopResult> {
   const result = await stopProcess(env, daemon, budgetMs);

@@ -31,8 +31,10 @@ export async function runDrbdmeta(env: Env, args: readonly string[]): Promise<vo
 }
 
 /**
- * Sets a parameter of the DRBD kernel module. The value is written in place and without a line break, because
- * a sysfs file cannot be replaced, and would keep the line break.
+ * Sets a parameter of the DRBD kernel module.
+ *
+ * `Files.write` replaces a file, which sysfs does not allow. No line break is written, because it would
+ * become part of the value.
  */
 export async function writeModuleParameter(env: Env, file: string, value: string): Promise<Attempt> {
   const written = await runTool(env, ['sh', '-c', 'printf %s "$1" >"$0"', file, value], TIMEOUT_MS);

@@ -73,10 +73,10 @@ export async function cancelJob(
 }
 
 /**
- * Kills a job only while it waits for a lock, and returns whether it did. Throws LuxiError.
+ * Kills a job if it is waiting for a lock. Returns whether the job was killed. Throws LuxiError.
  *
- * Ganeti acts on a plain cancel only when the wait times out, after up to 75 s. If the lock is granted first,
- * the opcode runs anyway (lib/jqueue/exec.py).
+ * A normal cancel takes effect only when the lock request times out, after up to 75 s. If the job gets the
+ * lock before then, its opcode runs anyway (lib/jqueue/exec.py).
  */
 export async function killJobIfWaitingForLock(
   call: LuxiCall,
@@ -110,10 +110,11 @@ function isProcessOfJob(files: Files, pid: number, id: number): boolean {
 }
 
 /**
- * Kills the job processes of this host, and removes their livelock files, so that the new master sees the
- * jobs as dead. A job survives both the end of luxid and SIGTERM, while the new master knows none of its
- * locks. A surviving export, for example, would restart its guest on the old node without running a hook,
- * although the guest may run elsewhere by then (lib/cmdlib/backup.py).
+ * Kills the Ganeti jobs on this host. Removes their livelock files, so that the new master sees them as dead.
+ *
+ * Jobs ignore SIGTERM and outlive luxid, and the new master does not know their locks. For example, a
+ * surviving export would restart its guest on the old node, without running any hook (lib/cmdlib/backup.py).
+ * By then, the guest may be running on another node.
  */
 export function killLocalJobs({ files, host }: Pick<Env, 'files' | 'host'>): void {
   for (const id of listStartedJobs(files)) {
@@ -131,18 +132,21 @@ export function killLocalJobs({ files, host }: Pick<Env, 'files' | 'host'>): voi
 }
 
 /**
- * Asks luxid to kill a job, which may leave the job's work half done. The call also clears a job whose
- * process is already dead: unless asked to kill it (JQueue.hs, cancelJob), luxid shows that job as running
- * and keeps its locks for up to 307 s (luxidJobqueuePollInterval). Throws LuxiError.
+ * Asks luxid to kill a job, which may leave the job's work half done. Throws LuxiError.
+ *
+ * This also clears a job whose process has already died (JQueue.hs, cancelJob). Otherwise such a job stays
+ * `running` and keeps its locks for up to 307 s (luxidJobqueuePollInterval).
  */
 export async function killJob(call: LuxiCall, id: number): Promise<void> {
   await call('CancelJob', [id, true]);
 }
 
 /**
- * Drains or undrains the job queue. While it is drained, luxid accepts no new jobs, but queued jobs still
- * run. The flag is an empty file on all master candidates (Query/Server.hs, SetDrainFlag). Throws LuxiError,
- * also if the queue is to be undrained and is not drained.
+ * Drains or undrains the job queue. A drained queue accepts no new jobs, but still runs the queued ones.
+ *
+ * The drain flag is an empty file on all master candidates (Query/Server.hs, SetDrainFlag).
+ *
+ * @throws LuxiError. Undraining a queue that is not drained is an error too.
  */
 export async function setQueueDrained(call: LuxiCall, isDrained: boolean): Promise<void> {
   await call('SetDrainFlag', [isDrained]);

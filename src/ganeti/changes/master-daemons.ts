@@ -26,10 +26,12 @@ const MASTER_IP_FILE = ssconfPath('master_ip');
 const UNKNOWN_MASTER_IP = failure(`the master IP is unknown: ${MASTER_IP_FILE} is unreadable`);
 
 /**
- * Removes the master IP from this host without noded, luxid or a hook. An isolated master must release the
- * address even if these fail, because another node takes it over. The prefix length is read from the
- * interface: ssconf_master_netmask may have been changed without effect on the interface. An address that
- * ssconf also gives to a node is not removed.
+ * Removes the master IP from this host with `ip address del`. Fails if it is also a node's own address.
+ *
+ * An isolated master must release the IP even if noded, luxid or a hook is broken, because another node takes
+ * it over.
+ *
+ * The prefix length is read from the interface, since ssconf_master_netmask may no longer match it.
  */
 export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<DaemonStartStopResult> {
   const ip = readMasterIp(env);
@@ -51,8 +53,10 @@ export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<Dae
 }
 
 /**
- * Activates the master IP with a job of Ganeti. Ganeti's script first checks that no other host has the
- * address, and the hooks run. This needs a working luxid. When luxid starts, it activates the address itself.
+ * Activates the master IP with `gnt-cluster activate-master-ip`, which needs a working luxid.
+ *
+ * Ganeti runs its hooks, and checks that no other host has the address. A luxid that has just started
+ * activates the address without this call.
  */
 export async function activateMasterIp(env: Env, budgetMs = 15_000): Promise<DaemonStartStopResult> {
   const ip = readMasterIp(env);
@@ -130,8 +134,8 @@ export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<Da
 
   const stopped = await stopLeftoverMasterDaemons(env, budgetMs / 2);
 
-  // After luxid starts, noded runs a script that activates the master IP even if luxid is stopped meanwhile.
-  // If luxid is only seconds old, wait for the address, so that it does not appear after its removal.
+  // A starting luxid tells noded to activate the master IP, and stopping luxid does not cancel that. So if
+  // luxid had only just started, wait for the IP to appear before removing it.
   if (ageMs !== undefined && ageMs < MASTER_IP_TIMEOUT_MS) {
     await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS - ageMs, msUntilDeadline(env, endMs) / 2));
   }
@@ -227,8 +231,9 @@ interface VotingProcess {
 }
 
 /**
- * Asks each starting luxid or wconfd process to stop, and adds it to `stopRequested`. Without systemd, a
- * process gets SIGTERM the first time, and SIGKILL if it is already in that map.
+ * Tells luxid and wconfd processes that are still starting to stop. Records their PIDs in `stopRequested`.
+ *
+ * Without systemd, a process gets SIGTERM on the first call and SIGKILL on later calls.
  */
 async function requestStops(
   env: Env,

@@ -117,9 +117,9 @@ async function startDaemons(
     const args = noVoting && VOTING_DAEMONS.some((voting) => voting === daemon) ? NO_VOTING_ARGS : [];
     const result = await startDaemon(env, daemon, args, msUntilDeadline(env, endMs));
 
-    // Delete daemon-util's file of one-time arguments, which it leaves behind after a failed start
-    // (daemon-util.in, start: `set -e` before the `rm`). A later restart by systemd would otherwise reuse
-    // `--no-voting`, although skipping the vote may no longer be safe.
+    // After a failed start, daemon-util leaves its file of one-time arguments behind (daemon-util.in, start:
+    // `set -e` before the `rm`). Delete it. Otherwise systemd could restart the daemon with `--no-voting`
+    // when that is no longer safe.
     if (args.length > 0) env.files.remove(`${GANETI_DATA_DIR}/${daemon}.onetime.conf`);
 
     // Ignore a failed start of rapi: Ganeti works without it, and giving up here could leave luxid unstarted.
@@ -158,10 +158,10 @@ async function probeMasterDaemon(env: Env, daemon: MasterDaemon): Promise<Daemon
 }
 
 /**
- * How `gnt-cluster master-failover` ended, which does not show whether the role moved.
+ * How the command `gnt-cluster master-failover` ended.
  *
- * The command can return 1 after a successful failover, and 0 is no proof of success
- * (lib/bootstrap.py:1007-1135). Callers must read the new master from Ganeti's files.
+ * To learn whether the master role has moved, read Ganeti's files instead. The command can exit with 1 after
+ * a successful failover, and 0 does not prove success (lib/bootstrap.py:1007-1135).
  */
 export interface MasterFailoverOutcome {
   /** A short description of the outcome for messages, such as `exit 1` or `timed-out`. */
@@ -183,9 +183,10 @@ export interface FailoverOptions {
 }
 
 /**
- * Runs `gnt-cluster master-failover` on this node. `--no-voting` needs `--yes-do-it`, because the command
- * would ask for confirmation on /dev/tty. Without a terminal it would exit with 1 and no message. `output` is
- * one line in quotes, with at most 1000 characters.
+ * Runs `gnt-cluster master-failover` on this node. Its output is returned as one shortened line.
+ *
+ * `--no-voting` is always passed with `--yes-do-it`. Otherwise the command tries to prompt on /dev/tty, and
+ * silently exits with 1 if there is no terminal.
  */
 export async function masterFailover(
   env: Pick<Env, 'run'>,

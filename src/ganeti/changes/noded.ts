@@ -68,9 +68,11 @@ export async function killGuestOn(noded: NodedEndpoint, { object }: InstanceForN
 }
 
 /**
- * Finalizes a finished migration on its target node, which receives the KVM runtime file from the source node
- * and sets up the guest's routes. Without that file luxid lists the running guest as ERROR_down, and the
- * guest cannot migrate again (observed with Ganeti 3.0.2).
+ * Runs the last step of a migration on the target node: copies the KVM runtime file from the source node, and
+ * sets up the guest's routes.
+ *
+ * Without that file, luxid lists the running guest as ERROR_down, and the guest cannot migrate again
+ * (observed with Ganeti 3.0.2).
  */
 export async function finalizeMigrationTarget(
   source: NodedEndpoint,

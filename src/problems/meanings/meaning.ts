@@ -6,19 +6,19 @@
  */
 export type ProblemReportingSource =
   /**
-   * The problem is computed from the current cluster state whenever the status is built. Monitors do not
-   * publish it, because their finding would be older.
+   * The problem is derived from the current cluster state each time the status is built. A `monitor` that
+   * finds the same problem does not store it, since the stored copy would be less current.
    */
   | 'view'
-  /** A node's monitor publishes the problem for as long as it lasts. */
+  /** A resource agent's `monitor` reports the problem. The cluster status shows it while it lasts. */
   | 'monitor'
-  /** The maintenance daemon publishes the problem for as long as it lasts. */
+  /** The maintenance daemon reports the problem. The cluster status shows it while it lasts. */
   | 'daemon'
-  /** An agent's action has failed. The problem is published until an action succeeds on that node. */
+  /** An OCF action has failed. The cluster status shows this until an action succeeds on the same node. */
   | 'action'
-  /** The problem happened once. It is published for a few minutes, so that a notification is sent. */
+  /** A one-time event. The cluster status shows it for a few minutes, so that a notification is sent. */
   | 'event'
-  /** The problem is only printed in reply to a command, and is never published. */
+  /** The problem appears only in a command's output, never in the cluster status. */
   | 'command';
 
 /**
@@ -38,14 +38,11 @@ export type ReasonCodeCategory =
    * that work as in progress.
    */
   | 'stalls'
-  /**
-   * The problem concerns an instance, and was found by querying the nodes. The cluster status shows it at
-   * once, without the delay in `afterMs`.
-   */
+  /** A problem with a guest, found by polling the nodes. The cluster status shows it without delay. */
   | 'of-guests'
   /**
-   * The problem is one of several that follow each other during the outage of a node or an instance. A
-   * notification is sent for only one of them.
+   * The problem says that a node or an instance is down. One outage raises several such problems in turn, but
+   * causes only one notification.
    */
   | 'absence'
   /** The problem is planned work that an administrator has begun. */
@@ -63,8 +60,8 @@ export type ReasonCodeCategory =
    */
   | 'fails-check'
   /**
-   * The problem is too minor to block `gnt-ha rehearse` or a rolling maintenance. One-time problems (origin
-   * `event`) do not block them either.
+   * The problem is too minor to block `gnt-ha rehearse` or a rolling maintenance. Codes with the origin
+   * `event` never block these, and so do not need this category.
    */
   | 'harmless';
 
