@@ -29,20 +29,23 @@ export type BalancingResult =
     };
 
 /**
- * How long an instance is excluded from balancing after any move, so that a changing load does not move it
- * back and forth. Recent moves are read from Ganeti's job queue, which keeps jobs for the same six hours,
- * even across a master failover.
+ * How long balancing leaves an instance alone after it has moved.
+ *
+ * Otherwise a changing load could move the instance back and forth. Recent moves are read from Ganeti's job
+ * queue, which also keeps jobs for six hours and survives a master failover.
  */
 const REST_MS = 6 * 3_600_000;
 
 /**
- * The time after which hbal is killed, because its list of excluded instances becomes outdated. Once hbal has
- * submitted its jobs it only waits for them, so killing it does no harm.
+ * The time after which hbal is killed.
+ *
+ * We tell hbal which instances it must not move, and that list becomes outdated. Killing hbal does not affect
+ * the jobs that it has already submitted.
  */
 const HBAL_TIMEOUT_MS = 120_000;
 
 /**
- * Lets hbal submit the first set of moves in each node group, if `planBalancing` allows it.
+ * Runs hbal for each node group, if `planBalancing` allows it. hbal submits only its first jobset.
  *
  * A call can take minutes, so the daemon's loop must not wait for it. Calls must not overlap.
  */
@@ -85,8 +88,9 @@ export async function balanceCluster(
 }
 
 /**
- * Returns the instances that are not known to be able to run on every online node of their group. They are
- * excluded from balancing, because hbal cannot restrict an instance to certain target nodes.
+ * Returns the instances that some online node of their group may be unable to run.
+ *
+ * They are excluded from balancing, because hbal cannot restrict an instance to certain target nodes.
  * Scenario: `balancing-leaves-an-instance-that-a-node-cannot-run`.
  */
 async function listRestrictedInstances(
@@ -150,8 +154,10 @@ function loadMoves(env: Env): Promise<LuxiResult<readonly InstanceJob[]>> {
 }
 
 /**
- * Asks luxid for the jobs of an hbal that was killed. hbal prints its jobs only when it exits (observed with
- * Ganeti 3.0.2).
+ * Asks luxid which jobs hbal has submitted, apart from those in `before`.
+ *
+ * This is needed when hbal was killed, because it prints its job IDs only when it exits (observed with Ganeti
+ * 3.0.2).
  */
 async function findNewJobs(env: Env, before: readonly InstanceJob[]): Promise<readonly number[]> {
   const moves = await loadMoves(env);

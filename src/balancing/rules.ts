@@ -43,8 +43,9 @@ export interface BalancingFacts {
   /** The plan of the last repair pass. */
   readonly plan: RepairPlan;
   /**
-   * When the last run of hbal ended, in milliseconds since the epoch. Before the first run this is the start
-   * of the daemon, which gives a new master time for repairs.
+   * When the last run of hbal ended, in milliseconds since the epoch.
+   *
+   * The initial value is the daemon's start time. A new master thus has time for repairs before it balances.
    */
   readonly lastMs: number;
   /** The full names of instances that must stay, because they moved recently or some node cannot run them. */
@@ -99,8 +100,8 @@ export const BALANCING_NOT_ALLOWED_TEXT = 'repairs are paused, switched off or n
 function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string | undefined {
   const { nowMs, situation } = facts;
 
-  // Return a fixed text. The detailed reason may quote the note that an administrator gave to `gnt-ha pause`,
-  // which the unauthenticated status page must not show.
+  // Return a fixed text, because the status page needs no login. The detailed reason may contain the note
+  // that an administrator gave to `gnt-ha pause`.
   if (!isAllowed(situation, 'balance')) return BALANCING_NOT_ALLOWED_TEXT;
 
   const work = findWorkInProgress(facts, plan);
@@ -170,8 +171,8 @@ function createMoveCheck({ facts, pinned }: BalancingFacts): (instance: RepairIn
       (getStorageKind(instance) ?? 'local') !== 'local' && instance.undeclared === undefined;
     const hasOnlineNodes = [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online');
 
-    // Exclude an instance that Ganeti lists as down although nobody stopped it through Ganeti. hbal would
-    // move it by failover instead of migration, which would start or restart the guest.
+    // Exclude an instance that should run, but that Ganeti lists as down. hbal would move it by failover
+    // instead of migration. That would start or restart the guest.
     const isListedAsDown =
       observed.state.kind === 'user-down' ||
       (observed.state.kind === 'running' && !observed.state.hasRuntime);
@@ -199,16 +200,16 @@ function listArguments(
 ): readonly string[] {
   const args = ['-L', '-X', '--first-job-group', '-G', group];
 
-  // Limit the solution length, or hbal would plan all jobsets although only the first is submitted. Each move
-  // occupies two nodes, so that jobset has at most half as many moves as there are nodes.
+  // Keep hbal from planning more moves than fit in one jobset, because only the first jobset is submitted.
+  // Each move occupies two nodes, so 10 nodes allow at most 5 moves.
   args.push('-l', String(Math.floor(nodeCount / 2)));
   args.push('-g', String(threshold), '--min-gain-limit', String(MAX_SCORE));
 
   // A low priority lets repairs overtake the moves in Ganeti's queue.
   args.push('--priority', 'low');
 
-  // Mark the jobs as ours through the reason text, because their reason source is always `hbal`. Nothing may
-  // be appended to the mark, because a Ganeti job filter compares the whole text.
+  // The `--reason` text identifies these jobs as ours. The source in their reason trail cannot, because it is
+  // always `hbal`. Do not extend the text: a Ganeti job filter matches it exactly.
   args.push('--reason', MAINTD_REASON_TRAIL_TEXT);
 
   if (!diskMoves) args.push('--no-disk-moves');

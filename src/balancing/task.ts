@@ -22,11 +22,11 @@ const FAILED_TEXT = `The last run has failed. See: ${MAINTD_LOG_FILE}`;
 export class BalanceTask implements PeriodicTask<RepairPassReport> {
   readonly name = 'balancing';
   /**
-   * A counter whose increase makes the daemon run a repair pass. It grows when an hbal run ends, and when the
-   * next hbal run is due.
+   * A counter that this task increments to make the daemon run a repair pass. It does so when hbal has ended,
+   * and when hbal is due again.
    */
   changes = 0;
-  /** What balancing does or waits for as of the last repair pass, or undefined if balancing is off. */
+  /** A text that says what balancing is doing or waiting for. Undefined if balancing is off. */
   status: string | undefined;
   readonly #env: Env;
   /** The wall-clock time at which the last hbal run ended, or the daemon started. */

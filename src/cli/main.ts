@@ -173,7 +173,12 @@ async function runParsedCommand(
   return result.kind === 'failed' ? printErrorAndReturnExitCode(io, result.message) : 0;
 }
 
-/** Replaces control characters with `?`, because other users have written the names, tags and reasons in the output. */
+/**
+ * Replaces control characters with `?`.
+ *
+ * The output contains names, tags and reasons that other users wrote. These must not be able to send escape
+ * sequences to the terminal.
+ */
 function replaceControlCharacters(text: string): string {
   return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f]/g, '?');
 }

@@ -39,7 +39,7 @@ interface NodesToRecover {
   /** The instances that had one of the nodes as their primary node, if this host knows them. */
   readonly primaries: readonly string[] | undefined;
   /**
-   * The failed nodes that still need a recovery: those that were online in Ganeti, or may have had primary
+   * The failed nodes that still need a recovery. Such a node is online in Ganeti, or may still have primary
    * instances.
    */
   readonly pending: readonly string[];
@@ -114,7 +114,10 @@ function readNodesToRecover(env: Env, nodes: readonly string[], { snapshot }: Cl
   return { nodes, primaries: nodes.flatMap(primariesOf), pending };
 }
 
-/** Reads the progress from this host's files: ssconf, and the failure record that the master sends to each candidate. */
+/**
+ * Reads the progress of the recovery from local files: ssconf and the records of node failures. The master
+ * copies those records to each master candidate.
+ */
 function observeProgress(env: Env, lost: NodesToRecover, { snapshot, me }: ClusterStatus): RecoveryProgress {
   const { nodes, primaries, pending } = lost;
   const ssconf = readSsconf(env.files).value;
@@ -140,8 +143,8 @@ function observeProgress(env: Env, lost: NodesToRecover, { snapshot, me }: Clust
     .filter((record) => record !== undefined);
   const unrecorded = pending.filter((node) => !records.some((record) => coversRecovery(record, node)));
 
-  // Wait for the master's failure record only if a node was still online when this command began. The master
-  // records no failure for a node that an administrator had already marked offline.
+  // The master records the failure of a node only if it was online in Ganeti. So expect no record for a node
+  // that was already offline when this command began.
   const isRecordExpected = unrecorded.some((node) => !snapshot.ssconf.offlineNodes.includes(node));
   if (isRecordExpected && masterCandidates.includes(me)) return { done };
   if (unrecorded.length > 0 && primaries?.length !== 0) {
@@ -166,8 +169,8 @@ function describeInstanceProgress(
   const isOngoing = records.some(({ endedMs }) => endedMs === null);
   if (isOngoing && !areAllBack) return { done: started };
 
-  // Skip the instances that had left the failed nodes before this command began. A finished failure record
-  // still lists an instance as not started if an administrator failed it over later.
+  // Skip the instances that had left the failed nodes before this command began. An administrator may have
+  // failed one over after the failure record was closed. The record then still says "not started".
   const notStarted = affected
     .filter(({ instance, to }) => to === null && lost.primaries?.includes(instance) !== false)
     .map(({ instance }) =>
@@ -185,9 +188,11 @@ function describeInstanceProgress(
 }
 
 /**
- * Returns the instances in the failure records that this `gnt-ha recover` must follow. It leaves out the
- * instances of other failed nodes, and earlier failovers whose target is one of the nodes now being
- * recovered.
+ * Returns the instances whose failover this `gnt-ha recover` must wait for.
+ *
+ * Two kinds of entries in the failure records are left out:
+ * - instances of other failed nodes;
+ * - earlier failovers to a node that is now being recovered.
  * Scenario: `recover-does-not-wait-for-another-dead-node`.
  */
 function listAffectedInstances(
@@ -201,8 +206,9 @@ function listAffectedInstances(
 }
 
 /**
- * Whether a failure record describes the current recovery of the node's instances. It does not if the node
- * has rejoined since, or if the record was closed before the node was fenced.
+ * Whether a failure record covers the current recovery of `node`. The result is false if:
+ * - the node has rejoined the cluster since that failure, or
+ * - the record was closed before the node was fenced.
  */
 function coversRecovery({ nodes, endedMs }: FailureRecord, node: string): boolean {
   const failed = nodes.findLast((entry) => entry.node === node);

@@ -109,7 +109,10 @@ async function recover(
   return await previewAndConfirm(recovery, status, options);
 }
 
-/** Shows what may hinder the recovery. Except in a dry run, it then asks whether the nodes are off, and recovers them. */
+/**
+ * Prints what may hinder the recovery, asks the administrator whether the failed nodes are powered off, and
+ * recovers them. A dry run stops before the question.
+ */
 async function previewAndConfirm(
   recovery: RecoverCommandContext,
   status: ClusterStatus,

@@ -149,8 +149,10 @@ export function formatRepairPlanLines({
 }
 
 /**
- * The wording of repair states for administrators. `not-allowed` is reworded so as not to tempt them to raise
- * the autorepair policy, because `reinstall` erases disks.
+ * The wording of repair states for administrators.
+ *
+ * The words "not allowed" are avoided. They would tempt an administrator to raise the autorepair policy to
+ * `reinstall`, which erases disks.
  */
 const STATE_TEXTS: Readonly<Record<string, string>> = {
   'not-allowed': 'waiting for an administrator',
@@ -203,10 +205,7 @@ function formatPolicy(policy: RepairPolicy): string {
   return `${policy.kind === 'allowed' ? policy.type : policy.kind}${until} (${formatSource(policy.from)})`;
 }
 
-/**
- * Describes where an autorepair policy tag is set, such as `group default`. For the cluster and for the
- * instance itself, only the kind of object is shown.
- */
+/** Names the object that has an autorepair policy tag: `cluster`, `group NAME`, `node NAME` or `instance`. */
 function formatSource({ object, name }: RepairPolicyTagOwner): string {
   return object === 'group' || object === 'node' ? `${object} ${name}` : object;
 }

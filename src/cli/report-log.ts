@@ -8,13 +8,16 @@ import { describeInstanceEvent, describeLogEntry } from '../state/event-texts.ts
 /** The fields of an entry that name its nodes and instances. */
 const SUBJECT_FIELDS = ['node', 'nodes', 'instance', 'instances', 'blocked', 'from', 'to', 'about'];
 
-/** Whether the entry concerns this node or instance. The name may be short, and Ganeti may no longer know it. */
+/**
+ * Whether a log entry concerns the node or instance named `typed`. Short names match, and so do names that
+ * were removed from Ganeti.
+ */
 export function isLogEntryAbout(entry: LogEntry, typed: string): boolean {
   const names = Object.entries(entry)
     .filter(([field]) => SUBJECT_FIELDS.includes(field))
     .flatMap(([, value]) => value);
 
-  // Search the text of entries about instances too, because they mention the nodes involved only there.
+  // An entry about an instance names the nodes involved only in its text, so search the text too.
   const text = ('instance' in entry || 'instances' in entry) && 'text' in entry ? entry.text : '';
   const words = text.match(/[\w-]+(?:\.[\w-]+)*/g) ?? [];
   return [...names, ...words].some((name) => resolveName(typed, [String(name)]) !== undefined);

@@ -81,17 +81,18 @@ async function resume(env: Env, command: Command, terminal: CommandIo): Promise<
 interface Restraint {
   readonly kind: 'own-pause' | 'pause' | 'setting';
   readonly text: string;
-  /** Why it would be harmful to end this pause or Pacemaker setting now, if it would. */
+  /** Why this pause or Pacemaker setting must not be ended now. Undefined if ending it is safe. */
   readonly obstacle?: string | undefined;
-  /** The hint that names the command which ends only this pause, without a confirmation prompt. */
+  /** A hint on how to end only this pause: `gnt-ha resume ID`. */
   readonly advice?: string;
   end(): Promise<Attempt>;
 }
 
 /**
- * Converts pauses to the items that `gnt-ha resume` offers to end. A pause is treated as the caller's own,
- * which may be ended unattended, only if it has the caller's user name and is the only pause. The name alone
- * proves little, because many people and scripts run as root.
+ * Converts pauses to the items that `gnt-ha resume` offers to end.
+ *
+ * A pause of the kind `own-pause` may be ended unattended. It must have the caller's user name, and be the
+ * only pause. The name alone proves little, because many people and scripts run as root.
  */
 function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
   return pauses.map((pause) => ({
@@ -135,8 +136,8 @@ async function endRestraints(
   const haveAllEnded = ended.length === restraints.length;
   const code = haveAllEnded ? 0 : 1;
 
-  // Skip the resource cleanup if only pauses were ended. Otherwise a script that wraps its work in `pause`
-  // and `resume` would make Pacemaker probe all resources each time.
+  // Skip `crm_resource --cleanup` if only pauses were ended. Scripts wrap their work in `gnt-ha pause` and
+  // `gnt-ha resume`, and Pacemaker should not probe all resources each time.
   const haveOnlyPausesEnded = ended.length > 0 && !ended.includes('setting');
   if (haveOnlyPausesEnded) return code;
 
@@ -150,8 +151,9 @@ async function endRestraints(
 }
 
 /**
- * Ends one pause or Pacemaker setting after confirmation, because whoever set it may still need it. Returns
- * whether it has ended.
+ * Offers to end one pause or Pacemaker setting, and returns whether it has ended.
+ *
+ * The administrator is asked first, because whoever set it may still need it.
  */
 async function offerToEnd({ kind, text, obstacle, advice, end }: Restraint, io: CommandIo): Promise<boolean> {
   if (obstacle !== undefined) {

@@ -33,12 +33,13 @@ import {
 import type { SetupContextWithSettings, SetupFlags } from './setup-options.ts';
 
 /**
- * Shows the BMC addresses that the nodes report, asks for confirmation, and returns the edits that add them
- * to the configuration file.
+ * Asks the administrator whether the BMC addresses that the nodes report are correct. Returns the edits that
+ * add them to the configuration file.
  *
- * `--yes` does not replace this confirmation, because setup would send the BMC password to addresses that
- * nobody has reviewed. A dry run skips the question, so its caller must not contact the unconfirmed
- * addresses.
+ * `--yes` does not answer this question, because setup would send the BMC password to addresses that nobody
+ * has reviewed.
+ *
+ * A dry run skips the question. The caller must then not contact the addresses.
  */
 export async function confirmBmcAddresses(
   proposals: readonly BmcAddressProposal[],
@@ -70,7 +71,7 @@ export async function confirmBmcAddresses(
   return { kind: 'confirmed', edits };
 }
 
-/** A run of setup that has planned the members of the cluster, and plans their fencing next. */
+/** The state of `gnt-ha setup` once it has planned which nodes form the Pacemaker cluster. */
 export interface SetupRunWithMembershipPlan
   extends SetupContextWithSettings,
     Extract<MembershipPlan, { kind: 'planned' }> {
@@ -87,8 +88,10 @@ export interface TestedFenceDevices {
 }
 
 /**
- * Plans the fence devices, and tests those that are new or have changed. The others are left to the check at the end of
- * setup, so that a broken BMC does not block an unrelated change.
+ * Plans the fence devices, and tests those that are new or have changed.
+ *
+ * Unchanged devices are tested only by the `gnt-ha check` at the end of setup. A broken BMC thus does not
+ * block an unrelated change.
  */
 export async function planAndTestFenceDevices(
   cluster: SetupRunWithMembershipPlan,
@@ -147,7 +150,10 @@ function findUnsafe(
   return toConfigMistake(message, device && findDeviceConfigKey(settings.entries, facts, device));
 }
 
-/** Returns an error message if the cluster or a new node would have no fencing, given that no device is planned. */
+/**
+ * Returns an error message if the cluster or a new node would be left without fencing. Call it only when
+ * setup plans no fence device.
+ */
 function findMissingFencing(cluster: SetupRunWithMembershipPlan): string | undefined {
   const { nodesOnly, facts, present, steps, waitSeconds } = cluster;
   if (nodesOnly === true) return undefined;
@@ -162,9 +168,13 @@ function findMissingFencing(cluster: SetupRunWithMembershipPlan): string | undef
 }
 
 /**
- * Plans the fence devices of the first fencing level. If a Ganeti hook runs setup, or the configuration file
- * lists no device, the existing devices are kept. A new node then gets a device modelled on the existing
- * ones, if that is safe.
+ * Plans the fence devices of the first fencing level, normally from the configuration file.
+ *
+ * The existing devices are kept in two cases:
+ * - a Ganeti hook runs setup;
+ * - the configuration file lists no device.
+ *
+ * A new node then gets a device modelled on the existing ones, if that is safe.
  */
 function planFirstMethod({
   nodesOnly,
@@ -189,8 +199,9 @@ function planFirstMethod({
 }
 
 /**
- * Plans the fence devices of the second fencing level, such as PDUs. If a Ganeti hook runs setup, only the
- * devices of new nodes are added, provided that the configuration file lists their plugs.
+ * Plans the fence devices of the second fencing level, such as PDUs, from the configuration file.
+ *
+ * When a Ganeti hook runs setup, only the devices of new nodes are added.
  */
 function planSecondMethod({
   nodesOnly,

@@ -30,7 +30,7 @@ export interface SetupFlags extends DryRunAndYesFlags {
   readonly nodesOnly?: boolean;
 }
 
-/** The options of a run of setup, and what it has found on the nodes. */
+/** The options of `gnt-ha setup`, and the facts that it has collected from the nodes. */
 export interface SetupContext extends SetupFlags {
   readonly env: Env;
   readonly io: CommandIo;
@@ -46,8 +46,8 @@ export interface SetupContextWithSettings extends SetupContext {
    */
   readonly isArmed: boolean;
   /**
-   * Whether the settings contain BMC addresses that nobody has confirmed. This can be true only in a dry run,
-   * which then does not test the fence devices.
+   * Whether the settings contain BMC addresses that the administrator has not reviewed. This happens only in
+   * a dry run. The fence devices are then not tested.
    */
   readonly isUnconfirmed: boolean;
 }

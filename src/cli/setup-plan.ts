@@ -51,9 +51,10 @@ export async function planSetup(
 }
 
 /**
- * Adds the setup steps that turn automatic fencing and recovery on or off, unless a Ganeti hook runs setup.
- * DRBD's fence-peer handler needs fencing, so it is removed before fencing is turned off, and added after
- * fencing is turned on.
+ * Adds the setup steps that turn automatic fencing and recovery on or off. Adds nothing when a Ganeti hook
+ * runs setup.
+ *
+ * The order matters: DRBD's fence-peer handler may be configured only while fencing is on.
  */
 function addMode(
   plan: SetupPlan,
@@ -99,8 +100,8 @@ async function planAll(cluster: SetupRunWithMembershipPlan, tried: TestedFenceDe
   const targets = listNotificationTargets(settings).map((target) => ({ target, hash: hashText(target) }));
   const notify = planNotificationReceivers(facts, nodesOnly ? undefined : targets);
   const copies = planFileDistribution(facts, settings, settings.entries.devices.length > 0, remote);
-  // Update /etc/hosts only if setup has added lines there before. Adding them for the first time is offered
-  // separately, after the final `gnt-ha check`.
+  // Update the lines that an earlier setup has added to /etc/hosts. If there are none, `offerHostsLines` asks
+  // the administrator about adding them at the end of setup.
   const upkeep = [
     ...planMissingHookSymlinks(facts),
     ...(hasManagedHostsLines(facts) ? planHostsFiles(facts).steps : []),
@@ -134,8 +135,8 @@ function describeMembershipChange(
   const isJoin = steps.length > 0 && joining.length > 0;
   if (!isJoin) return listTexts(forming).join('; ');
 
-  // When a Ganeti hook runs setup, adding the node is the only change. Any other run may change more, so its
-  // steps are listed too.
+  // List the single steps too, unless a Ganeti hook runs setup (`nodesOnly`). Such a run changes nothing
+  // besides adding the new nodes.
   const added = `add ${formatTruncatedList(joining.map(({ name }) => name))} to the Pacemaker cluster`;
   return nodesOnly ? added : [added, ...listTexts(forming)].join('; ');
 }

@@ -17,7 +17,10 @@ import { addNewPropertyNamesToSteps } from '../setup/rules/renamed-properties.ts
 import type { SetupContext } from './setup-options.ts';
 import { confirmAndRunSetupSteps } from './setup-run.ts';
 
-/** Removes ganeti-ha from Pacemaker after confirmation. If setup has formed the cluster, it is dissolved too. */
+/**
+ * Removes ganeti-ha from Pacemaker, after asking the administrator. A Pacemaker cluster that `gnt-ha setup`
+ * created is removed too.
+ */
 export async function undoSetup(context: SetupContext): Promise<Attempt> {
   const { env, facts, io } = context;
   printWhatIsRemoved(context);

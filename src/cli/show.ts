@@ -49,10 +49,7 @@ export interface ProblemJson extends Pick<Problem, 'code' | 'text' | 'cause' | '
   readonly remedy: Remedy;
 }
 
-/**
- * Converts a problem for the JSON output, with its severity and its remedy, which defaults to that of its
- * reason code.
- */
+/** Converts a problem for the JSON output. A problem without a remedy gets the default remedy of its code. */
 export function toProblemJson(problem: Problem): ProblemJson {
   const { code, text, cause, node, instances } = problem;
   return {

@@ -124,8 +124,8 @@ export function toStatusView(
 function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
   const shown = listHealthProblemsForDisplay(health);
 
-  // List the problems of instances that are down right after the critical ones. Even if such a problem is
-  // only a warning, it makes the overall health critical.
+  // The critical problems come first, then the problems of instances that are down. The latter may be mere
+  // warnings, but they explain why the overall health is critical.
   const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
   const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
 
@@ -156,8 +156,8 @@ function describeWorstProblem(health: ClusterHealth, problems: readonly Problem[
   const [worst] = problems;
   if (worst === undefined) return undefined;
 
-  // If the health is merely unknown, show the problem's own text. The generic title of its reason code would
-  // claim that something has failed.
+  // If the health is `unknown`, show the problem's full text. The short title of its code would claim a
+  // failure, when only information is missing.
   const isDoubt = health.state === 'unknown' && worst.isPublic;
   const title = isDoubt ? worst.text.replace(/\.$/, '') : formatProblemTitle(worst);
   const names = worst.instances?.length ? `: ${formatTruncatedList(worst.instances, ', ', 3)}` : '';

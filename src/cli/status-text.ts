@@ -97,9 +97,10 @@ function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes 
 }
 
 /**
- * Describes the rate limit on marking nodes offline, if it would delay the recovery from the next node
- * failure. The text is empty if that failure would cost the quorum, because no recovery could start then
- * anyway.
+ * Warns that ganeti-ha has reached its rate limit for marking nodes offline. The limit would delay the
+ * recovery from the next node failure.
+ *
+ * No warning is needed if the next failure would cost the quorum, because no recovery could start anyway.
  */
 function formatLimit({ slots, taken, massFailure }: StatusView['limit'], mayFail: number | null): string {
   if (massFailure !== 'none') return `more nodes failed than the ${slots} that may be marked offline at once`;

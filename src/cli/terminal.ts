@@ -12,9 +12,10 @@ const REST_OF_LINE = '\x1b[K';
 const REST_OF_SCREEN = '\x1b[J';
 
 /**
- * Writes the text over the previous one, line by line, so that nothing flickers and no old text remains. Lines that
- * do not fit are left out: the terminal would scroll, and old text would stay visible. Without a terminal, each text
- * follows the previous one.
+ * Returns the output that replaces the screen's content with `text`. Without a terminal, it is plain text.
+ *
+ * Lines are overwritten one by one to avoid flicker. Lines that do not fit are left out, because scrolling
+ * would leave old text visible.
  */
 export function formatScreenRedraw(text: string, terminal: Terminal | undefined): string {
   if (terminal === undefined) return `${text}\n`;
@@ -38,8 +39,8 @@ const COLOURS = [
 ] as const;
 
 /**
- * Matches a state word that should be coloured, at the start of a line or of a table cell, unless it is part
- * of a host name.
+ * Matches a word to colour, such as `running`, at the start of a line or table cell. It does not match in a
+ * host name such as `running.example.com`.
  */
 const STATE = new RegExp(
   `(?<=^|\\x1b\\[H|\\S {2,})(?:${COLOURS.map(([, words]) => `(${words})`).join('|')})(?![\\w.-])`,

@@ -34,14 +34,16 @@ export interface Explanation {
 }
 
 /**
- * Everything from which `gnt-ha why` answers. A bug report contains all of it, so it must include neither Ganeti's own
- * objects nor the fence devices, whose parameters may be secret.
+ * The facts from which `gnt-ha why` builds its answer.
+ *
+ * `gnt-ha report --bug` saves all of them, so they must contain no secrets. Do not add Ganeti's configuration
+ * objects or fence devices, whose parameters may be secret.
  */
 export interface WhyCommandFacts
   extends Pick<ClusterStatus, 'snapshot' | 'plan' | 'health' | 'gaps' | 'events'> {
   /** The primary node of each instance, as far as this host knows it. */
   readonly primaries: ReadonlyMap<string, string | undefined>;
-  /** The input of the decision whether the master role would start on this host. */
+  /** The facts that determine whether this host could become the master. */
   readonly role: RoleFacts | undefined;
   /** The input of the repair planner, which only a working master has. */
   readonly repairs: RepairFacts | undefined;
@@ -49,7 +51,11 @@ export interface WhyCommandFacts
   readonly incidents: readonly Incident[];
 }
 
-/** Collects the facts for a question about the node or instance `typed`, or for any question if no name is given. */
+/**
+ * Collects the facts that `gnt-ha why` needs.
+ *
+ * @param typed The node or instance named on the command line. If omitted, all facts are collected.
+ */
 export async function gatherWhyCommandFacts(
   env: Env,
   status: ClusterStatus,

@@ -29,8 +29,9 @@ import { type Explanation, findProblemBlockingRecovery, type WhyCommandFacts } f
 import { NODE_STATE_TEXTS } from './why-node.ts';
 
 /**
- * Explains the state of an instance: its causes and remedies or, if it has no problem, whether it would be
- * restarted after a node failure.
+ * Explains the state of an instance, with its problems and their remedies.
+ *
+ * For a healthy instance, it says whether the instance would be restarted after a node failure.
  * Scenario: `why-answers-for-an-instance-in-each-state`.
  */
 export function explainInstance(name: string, facts: WhyCommandFacts): Explanation {
@@ -83,8 +84,9 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
 }
 
 /**
- * Returns the problem of a node or of the whole cluster that blocks an instance's repair. It is shown instead
- * of the instance's own problems, because it is the one that the administrator must fix.
+ * Returns the node problem or cluster problem that blocks an instance's repair, such as a failed fencing.
+ *
+ * `gnt-ha why` shows it instead of the instance's own problems, because the administrator must fix it first.
  * Scenario: `why-follows-an-instance-from-a-failed-fencing-to-a-failed-repair`.
  */
 function findOuterCause(
@@ -111,9 +113,10 @@ function findFirstProblem(
 }
 
 /**
- * Returns the problems of an instance. Problems derived from its repair plan take precedence over those in
- * the cluster's health summary, which merges several instances into one problem and reports some problems
- * only after a delay.
+ * Returns the problems of an instance, preferably from its repair plan.
+ *
+ * The cluster's health is the less precise source. It merges several instances into one problem, and reports
+ * some problems only after a delay.
  */
 function findCauses(
   instance: RepairInstance,
@@ -194,8 +197,8 @@ function describeNextFailure(
   if (!hasUnacceptedFailoverRisk(protection)) return lines;
 
   const ofRisk = new Map(Object.entries(REMEDY_BY_FAILOVER_RISK)).get(protection);
-  // Leave the placeholder NODE unfilled in the advice for a secondary node that is not online, because there
-  // it stands for that secondary, not for the primary.
+  // NODE in the advice normally stands for the primary node. With `no-secondary` it stands for the secondary,
+  // so leave it unfilled.
   const node = protection === 'no-secondary' ? undefined : primary;
   const remedy = fillRemedyPlaceholders(ofRisk ?? advise('See', 'gnt-ha check --fail NODE'), {
     INSTANCE: name,

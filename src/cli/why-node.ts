@@ -43,8 +43,8 @@ export function explainNode(node: string, facts: WhyCommandFacts): Explanation {
   );
   const obstacle = state === 'member' ? undefined : findProblemBlockingRecovery(health);
 
-  // Only the current master reports the node's state in Ganeti. Any other host may have an outdated ssconf,
-  // because Ganeti does not update the files of an offline node.
+  // Show the node's Ganeti role only if this host is the current master. Any other host may have an outdated
+  // ssconf, because Ganeti does not update the files of offline nodes.
   const successor = plan.master.isReplaced ? plan.master.newer[0]?.master : undefined;
   const inGaneti =
     snapshot.onMaster && successor === undefined
@@ -151,8 +151,8 @@ interface MasterRoleView {
 }
 
 /**
- * Describes the state of the master role on a node. Returns undefined unless the facts were collected on that
- * very node.
+ * Describes whether `node` is the master, and what starting the master role there would do. Returns undefined
+ * if the facts were collected on another node.
  */
 function describeRole(node: string, { role }: WhyCommandFacts): MasterRoleView | undefined {
   const decision = role && predictMasterRoleStart(role);
@@ -172,8 +172,8 @@ function describeRole(node: string, { role }: WhyCommandFacts): MasterRoleView |
 }
 
 /**
- * The wording of the main actions that starting the master role takes. Actions that only prepare a master
- * failover have no text, and are not shown.
+ * The texts that `gnt-ha why` shows for the steps of starting the master role. Steps that only prepare a
+ * master failover are not shown.
  */
 const START_STEPS: { readonly [Kind in StartAction['do']]?: string } = {
   'skip-vote': "skip Ganeti's vote",

@@ -18,22 +18,26 @@ import { clearFailedResources } from '../permissions/pacemaker.ts';
 import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 
 /**
- * The time between runs. It is shorter after the CIB changes, as maintenance mode may have begun or ended.
+ * The time between runs of this task. `afterChange` applies after a change of the CIB, because Pacemaker's
+ * maintenance mode may have begun or ended.
  */
 const INTERVAL_MS = { normal: 60_000, afterChange: 10_000 } as const;
 
 const TIMEOUT_MS = 5_000;
 
 /**
- * The least time between cleanups of a resource that a failed stop has blocked. It equals the
- * `failure-timeout`. Cleanups must be rare, because an agent that still hangs keeps Pacemaker busy for
- * minutes after each one.
+ * How often to run `crm_resource --cleanup` on a resource whose stop has failed. It equals the
+ * `failure-timeout`.
+ *
+ * Cleanups must be rare. If the agent still hangs, each one keeps Pacemaker busy for minutes.
  */
 const UNBLOCK_INTERVAL_MS = 600_000;
 
 /**
- * Makes Pacemaker retry stopped fence devices and resources blocked by a failed stop, and restart the
- * recurring monitors that maintenance mode has cancelled.
+ * Makes Pacemaker retry what it has given up:
+ * - stopped fence devices;
+ * - resources that are blocked by a failed stop;
+ * - recurring monitors that maintenance mode has cancelled.
  */
 export class PacemakerCleanupTask implements PeriodicTask {
   readonly name = 'pacemaker-cleanup';
@@ -42,13 +46,13 @@ export class PacemakerCleanupTask implements PeriodicTask {
   /** The fingerprint of the CIB at this task's last run, used to detect changes. */
   #cib: string | undefined;
   /**
-   * Whether our resources were unmanaged, which cancels their recurring monitors, and still need a cleanup to
-   * restart those monitors.
+   * Whether our resources still need a cleanup after being unmanaged. Maintenance mode cancels their
+   * recurring monitors, and the cleanup restarts them.
    */
   #wasUnmanaged = false;
   /**
-   * The cancelled recurring monitors that the last cleanup was meant to restart. The cleanup is not repeated
-   * for the same list, because each cleanup also resets the fail counts.
+   * The list of cancelled monitors that caused the last `crm_resource --cleanup`. The same list causes no
+   * second cleanup, because each cleanup also resets the fail counts.
    */
   #cleanedFor = '';
   /**
@@ -110,16 +114,17 @@ export class PacemakerCleanupTask implements PeriodicTask {
   }
 
   /**
-   * Runs a cleanup of our resources, to restart the recurring monitors that Pacemaker has cancelled. The
-   * cleanup also runs after every maintenance mode, because the operation history does not reveal every
-   * cancelled monitor.
+   * Restarts cancelled recurring monitors by running `crm_resource --cleanup` on our resources.
+   *
+   * After maintenance mode, the cleanup runs even if no monitor looks cancelled. Pacemaker's operation
+   * history does not reveal them all.
    */
   async #restartMonitors({ instances, bans }: ResourcePlacement): Promise<void> {
     const env = this.#env;
     const resources = new Set(instances.map(({ id }) => id));
 
-    // A cleanup would lift the ban of a failed resource, and race with the start that follows. Wait until the
-    // `failure-timeout` ends the ban.
+    // Wait while a fail count keeps one of our resources off a node; the `failure-timeout` will clear it. A
+    // cleanup would clear it too, but would race with the start that Pacemaker then schedules.
     const hasFailedResource = bans.some(({ kind, resource }) => kind === 'failed' && resources.has(resource));
     if (hasFailedResource) return;
 

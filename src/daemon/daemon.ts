@@ -57,14 +57,15 @@ const REST_FACTOR = 3;
 const MAX_REST_MS = 20_000;
 
 /**
- * How long the daemon's heartbeat is valid. When it expires, the resource agent's monitor restarts the
- * daemon. A repair pass gets more time, because it may wait 30 s for each of several answers from luxid. An
- * idle daemon renews the heartbeat after a third of the `idle` time.
+ * How long the daemon's heartbeat is valid, during a repair pass and while idle. If the heartbeat expires,
+ * the resource agent's monitor restarts the daemon.
+ *
+ * A repair pass gets more time, because each of its queries to luxid may take 30 s.
  */
 const PROGRESS_MS = { pass: MAX_PERMISSION_CONTEXT_AGE_MS, idle: 60_000 } as const;
 
 interface DaemonOptions {
-  /** Whether to skip the vote of the nodes, because the caller has made sure that this node is the master. */
+  /** Whether to start without asking the nodes who the master is. The caller has already checked that. */
   readonly noVoting?: boolean;
   /** A callback that receives the data for the daemon's HTTP server after each repair pass. */
   readonly publish?: (view: MaintdStatusApiData) => void;
@@ -124,8 +125,8 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
 }
 
 /**
- * How often the nodes are asked to confirm this master, and the pause in between, as in Ganeti's master
- * daemons (Daemon/Utils.hs).
+ * How many times the starting daemon asks the nodes who the master is, and the pause between attempts. The
+ * values are those of Ganeti's master daemons (Daemon/Utils.hs).
  */
 const VOTES = { rounds: 6, pauseMs: 10_000 } as const;
 
@@ -155,8 +156,8 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
   const { runner } = tasks;
 
   for (;;) {
-    // Read the values that reveal cluster changes before the repair pass, so that a change during the pass
-    // triggers another pass.
+    // Read the change markers before the repair pass. If the cluster changes during the pass, they will
+    // differ afterwards and trigger another pass.
     const markers = readChangeMarkers(env, tasks);
     if (!ownsPidFile(env, owner)) return 0;
 
@@ -196,8 +197,9 @@ interface RestContext extends Pick<DaemonTasks, 'runner'> {
 }
 
 /**
- * Publishes the repair state and runs the background tasks until the next repair pass is due. Due tasks are
- * started at least once, even if that pass is due immediately.
+ * Runs the background tasks between two repair passes, and keeps the daemon's heartbeat and state file fresh.
+ *
+ * Due tasks are started even if the next pass follows immediately.
  */
 async function runTasksWhile(isResting: () => boolean, context: RestContext): Promise<void> {
   const { env, owner, state, runner } = context;
@@ -257,8 +259,8 @@ interface RepairsAndFaults {
   readonly outcome: Result<RepairPassReport, RepairPassFailure | { readonly kind: 'off' }>;
   readonly faults?: NodeFaultSummary;
   /**
-   * The result of the repair pass, set only if the handling of node faults threw an exception afterwards.
-   * `outcome` then holds that error, but the background tasks still need the result of the repairs.
+   * The result of the instance repairs. It is set only if the next step, the handling of node faults, threw
+   * an exception. `outcome` then holds that error instead of this result.
    */
   readonly repairs?: Result<RepairPassReport, RepairPassFailure> | undefined;
 }
@@ -314,7 +316,9 @@ function readOfflineJobs(env: Env): ReadonlyMap<string, number> {
  * readings are only compared for equality.
  */
 interface ChangeMarkers {
-  /** The values that each failover changes: Ganeti's configuration, and the guests that the nodes report. */
+  /**
+   * The markers of Ganeti's configuration and of the running guests. Every instance failover changes them.
+   */
   readonly ofFailovers: object;
   readonly others: object;
 }
@@ -352,7 +356,7 @@ function hasRelevantChange(
   if (!isDeepStrictEqual(now.others, before.others)) return true;
   if (isDeepStrictEqual(now.ofFailovers, before.ofFailovers)) return false;
 
-  // While more failovers are waiting, ignore the changes that each finished failover causes. Extra repair
-  // passes would take CPU time from the failover jobs, and a pass runs every few seconds anyway.
+  // While more failovers are waiting, a finished failover triggers no repair pass. Extra passes would take
+  // CPU time from the failover jobs. A pass runs every few seconds anyway.
   return pass === undefined || !hasFailoverBacklog(pass);
 }

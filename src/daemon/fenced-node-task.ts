@@ -19,16 +19,14 @@ const INTERVAL_MS = 1_000;
 const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
 
 /**
- * Checks every second for a fenced node to mark offline, while Pacemaker's clone notification about the
- * fencing may get lost.
+ * Marks a fenced node offline if Pacemaker's clone notification about the fencing is lost.
  *
- * A CIB change during a fencing makes Pacemaker abort the rest of its transition, including the notification.
- * ganeti-ha makes such a change when it records that it has delayed the fencing.
- * Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
- *
- * ganeti-ha also changes the CIB to record that a DRBD primary is ahead of its lost peer, and DRBD often
- * notices that loss during the fencing.
- * Scenario: `a-record-during-a-fencing-delays-no-failover`.
+ * A CIB change during a fencing aborts Pacemaker's transition, including the notification. This task
+ * therefore polls every second after ganeti-ha has written one of these to the CIB:
+ * - The record of a delayed fencing.
+ *   Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
+ * - A newer-data record, which says that a DRBD primary has newer data than its lost peer.
+ *   Scenario: `a-record-during-a-fencing-delays-no-failover`.
  */
 export class MarkFencedNodeOfflineTask implements PeriodicTask {
   readonly name = 'pass-after-fencing';
@@ -37,8 +35,10 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
   #holds: ReturnType<typeof readFencingDelayRecords> = new Map();
   #drbdRecords: string | undefined;
   /**
-   * The monotonic time until which this task polls for a finished fencing. It is set when DRBD state is
-   * recorded in the CIB, because that change can make Pacemaker drop its notification about the fencing.
+   * The monotonic time until which this task polls for a finished fencing.
+   *
+   * It is set when a newer-data record of DRBD changes in the CIB. Such a change can make Pacemaker drop its
+   * notification about the fencing.
    */
   #watchedUntilMs = 0;
 
@@ -81,7 +81,7 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
     return true;
   }
 
-  /** Rereads the fencing delays, and the records of which DRBD copies are ahead, if the CIB has changed. */
+  /** Rereads the fencing delays and DRBD's newer-data records, if the CIB has changed. */
   #followCib(): void {
     const env = this.#env;
     const cib = readCibFingerprint(env);

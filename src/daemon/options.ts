@@ -11,7 +11,7 @@ export interface MaintdOptions {
   readonly debug?: true;
   readonly port?: number;
   readonly bind?: string;
-  /** Whether the other nodes must confirm this master. `--no-voting` turns that off. */
+  /** Whether the daemon starts only if most nodes name this node as master. False with `--no-voting`. */
   readonly voting: boolean;
   readonly yesDoIt?: true;
   readonly log?: string;

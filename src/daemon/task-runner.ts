@@ -21,8 +21,8 @@ export const TASK_HUNG_AFTER_MS = 20 * 60_000;
 const REPORT_INTERVAL_MS = 60_000;
 
 /**
- * The pause after a run has thrown, so that half-done work, such as sending a message, is not repeated at
- * once.
+ * How long a task waits after it has thrown an exception. The wait keeps half-done work, such as sending a
+ * message, from being repeated at once.
  */
 const PAUSE_AFTER_ERROR_MS = 10_000;
 
@@ -30,8 +30,8 @@ const PAUSE_AFTER_ERROR_MS = 10_000;
 interface TaskState<Pass> {
   readonly task: PeriodicTask<Pass>;
   /**
-   * The task's runs in progress, each with the time at which it will be reported as hung. The key is what the
-   * run works on, such as a node name.
+   * The task's unfinished runs. The key is the subject of a run, such as a node name. The value is the time
+   * at which the run will be reported as hung.
    */
   readonly running: Map<string, number>;
   startMs: number;

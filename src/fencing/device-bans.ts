@@ -30,11 +30,11 @@ export async function liftFenceDeviceBan(env: Env, record: FenceDeviceBan): Prom
 }
 
 /**
- * Queries the fence devices that were banned for reporting a running node as "off", and lifts the ban of
- * those that report "on" now. Returns whether any ban was lifted.
+ * Retests the fence devices that were banned for reporting a running node as "off". A device that now reports
+ * "on" is unbanned. Returns whether any was.
  *
- * `gnt-ha check` retests only the devices of current cluster members, so it would miss a BMC that an
- * administrator repairs after its node has dropped out of the cluster.
+ * `gnt-ha check` retests only the devices of cluster members. It would miss a BMC that is repaired after its
+ * node has dropped out of the cluster.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
 export async function retestBannedFenceDevices(env: Env): Promise<boolean> {

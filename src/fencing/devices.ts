@@ -46,8 +46,9 @@ const DEFAULT_TIMEOUT_SECONDS = 60;
 export const FENCE_DELAY_AGENT_NAME = 'fence_ganeti_wait';
 
 /**
- * Returns the resource ID of the fencing-delay device (the pseudo device `fence_ganeti_wait`) for a fencing
- * level. Each level needs its own, because a member runs a device only once in each fencing operation.
+ * Returns the resource ID of a fencing level's `fence_ganeti_wait`, the pseudo device that delays a fencing.
+ *
+ * Levels cannot share this device, because a node runs each device only once per fencing operation.
  */
 export function formatFenceDelayDeviceId(index: number): string {
   return `ganeti-wait-${index}`;
@@ -116,8 +117,9 @@ function splitList(text = ''): readonly string[] {
 }
 
 /**
- * Whether ganeti-ha can delay the fencing of a node. The cluster must have no watchdog, and each of the
- * node's fencing levels must begin with the pseudo device that causes the delay (`fence_ganeti_wait`).
+ * Whether ganeti-ha can delay the fencing of a node. This requires that:
+ * - the cluster has no watchdog, and
+ * - each of the node's fencing levels begins with the pseudo device `fence_ganeti_wait`.
  *
  * @param node The node's name in Pacemaker.
  */

@@ -38,11 +38,13 @@ const CALL_TIMEOUT_MS = 20_000;
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /**
- * Installs firewall rules that reject the out-of-band program's connections and pings to the given addresses.
+ * Installs firewall rules that keep the out-of-band program from reaching the nodes at `addresses`. Other
+ * programs are not affected.
  *
- * A program that wrongly contacts the node instead of its BMC then always fails, so the mistake is noticed
- * before a node dies. Nothing else on this host is affected. All calls share the rules and leave them in
- * place, so no cleanup is needed even if Pacemaker kills this process.
+ * The program must ask the BMC, because a dead node cannot answer. The rules expose a program that asks the
+ * node, before any node has died.
+ *
+ * The rules stay in place, so no cleanup is needed if Pacemaker kills this process.
  */
 export async function blockOobAccessToNodes(env: Env, addresses: readonly string[]): Promise<Attempt> {
   const rules: string[] = [];

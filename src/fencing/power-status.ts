@@ -27,7 +27,7 @@ export type FenceDeviceStatusResult =
 /**
  * Asks a fence device for the power status, running its agent as Pacemaker would.
  *
- * @param password A password that is not yet stored on this node.
+ * @param password The BMC password, if it is not yet in this node's password file.
  */
 export async function queryFenceDeviceStatus(
   env: Env,
@@ -115,7 +115,7 @@ export async function readLocalFencingSetup(env: Env): Promise<FencingSetup> {
 
 /** What a node's fence devices together report about its power. */
 export interface PowerStatus {
-  /** The combined answer. It is `off` only if one device says so and none says `on`. */
+  /** The combined answer of the devices. `off` means that at least one says "off", and none says "on". */
   readonly kind: FenceDeviceStatusResult['kind'];
   /**
    * Whether the cluster uses a watchdog, so that Pacemaker may take the node for dead even if all devices
@@ -162,7 +162,8 @@ export async function readOwnBmcAddresses(env: Env): Promise<readonly string[]> 
 
   const addresses = new Set<string>();
   for (const outcome of outcomes) {
-    // The BMC's address may be on the channel that gave no answer, and an incomplete list would mislead.
+    // Return no address if ipmitool did not finish for one IPMI channel. A partial list could make a correct
+    // BMC address look wrong.
     if (outcome.kind !== 'exited') return [];
 
     const address = /^IP Address +: ([\d.]+)/m.exec(outcome.stdout)?.[1];

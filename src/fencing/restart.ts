@@ -16,11 +16,12 @@ import { listFenceDeviceTargetNodes } from './rules.ts';
 const TIMEOUT_MS = 10_000;
 
 /**
- * Clears the failed starts of stopped fence devices that answer a status query again, so that Pacemaker
- * starts them.
+ * Lets Pacemaker restart the stopped fence devices that work again, by clearing their failed starts.
  *
- * A short `failure-timeout` would also restart them, but each attempt to start a dead device can delay a
- * failover by 20 s. The fence agent is run directly, because `stonith_admin --query` reports success for any
+ * A short `failure-timeout` is no alternative: each attempt to start a dead device can delay a failover by 20
+ * s.
+ *
+ * Each device is tested by running its fence agent. `stonith_admin --query` would report success for any
  * stopped device.
  *
  * @returns The IDs of the devices that Pacemaker may start again.
@@ -67,9 +68,10 @@ async function restartIfAnswering(
 }
 
 /**
- * Deletes the location constraints on the pseudo devices that delay fencing. Each fencing needs these
- * devices, and a member cannot run a device that is banned from it. A constraint that also covers other
- * resources is left alone.
+ * Deletes the location constraints on the pseudo devices that delay fencing. A constraint that also covers
+ * other resources is kept.
+ *
+ * Every fencing needs these devices, so a node on which they are banned could not fence.
  */
 async function freeWaitDevices(env: Env): Promise<void> {
   const configuration = await readCibConfigurationFromDisk(env);

@@ -47,8 +47,10 @@ export function listFenceDeviceTargetNodes({ options }: Pick<FenceDevice, 'optio
 }
 
 /**
- * Whether Pacemaker may use a device for this node. A device that lists no nodes may serve any, because
- * Pacemaker asks it at run time.
+ * Whether Pacemaker may use `device` to fence `node`.
+ *
+ * The result is true for a device without a host list or host map. Pacemaker asks such a device at run time
+ * which nodes it can fence.
  */
 export function mayDeviceFenceNode(device: Pick<FenceDevice, 'options'>, node: string): boolean {
   const hosts = listFenceDeviceTargetNodes(device);
@@ -56,8 +58,9 @@ export function mayDeviceFenceNode(device: Pick<FenceDevice, 'options'>, node: s
 }
 
 /**
- * Returns a device with the plug that Pacemaker would pass for one node. A plug in the device's own options
- * overrides the host map (fencing/st_actions.c, make_args).
+ * Returns a copy of a fence device, with `plug` set as Pacemaker would set it to fence `node`.
+ *
+ * An explicit `plug` or `port` option overrides `pcmk_host_map` (fencing/st_actions.c, make_args).
  */
 export function resolvePlugForNode({ agent, options }: Omit<FenceDevice, 'node'>, node: string): FenceDevice {
   const mapped = [...readHostMap(options)].find(([host]) => isSameNode(host, node))?.[1];
@@ -137,13 +140,17 @@ const CHOOSES_NODES = /^pcmk_host_(?:list|check)$/i;
 const DOES_MORE = /(?:_path|_script|_program)$|^(?:exec|command|cmd|ssh_options|debug|debug_file)$/i;
 
 /**
- * Matches the options whose values may contain spaces. `fence_ipmilan` does not quote the others, so
- * `cipher="3 chassis power off"` would turn a query into a power cut.
+ * Matches the fence agent options whose values may contain spaces.
+ *
+ * `fence_ipmilan` puts other values on ipmitool's command line without shell quoting. For example,
+ * `cipher="3 chassis power off"` would turn a status query into a power cut.
  */
 const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
 
 /**
- * Returns why one of these devices is unsafe even to query, if any is. The text contains no option values.
+ * Returns an error if a fence device is configured so unsafely that not even its status may be queried.
+ *
+ * The error contains no option values, because they may be secret.
  */
 export function findWhyDevicesAreUnsafeToQuery(
   devices: readonly FenceDeviceWithAddresses[],
@@ -163,8 +170,10 @@ export function findWhyDevicesAreUnsafeToQuery(
 }
 
 /**
- * Returns an error if devices at different addresses use `pcmk_host_map`. Pacemaker uses a device for every
- * node in its map, even one that is plugged into another device.
+ * Returns an error if `pcmk_host_map` is used although the fence devices have different addresses.
+ *
+ * With two PDUs, for example, Pacemaker would use the first for every node in the map. That includes the
+ * nodes that are plugged into the second.
  */
 function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
   const addresses = new Set(
@@ -176,8 +185,10 @@ function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
 }
 
 /**
- * The deprecated names of the fence agent options that select a machine, by current name. Giving both names
- * makes the target unpredictable: the agent takes the last one, and Pacemaker sends them in any order.
+ * Maps two fence agent options to their deprecated aliases.
+ *
+ * If a device sets both `ip` and `ipaddr`, for example, it may switch either machine. The agent uses the last
+ * value, and Pacemaker sends the options in any order.
  */
 const OLD_NAMES = { ip: 'ipaddr', plug: 'port' } as const;
 
@@ -195,8 +206,8 @@ function withAddress(device: FenceDeviceWithAddresses): FenceDevice {
 }
 
 /**
- * Returns an error if different nodes share a device and plug, by name or by address. One node may have
- * several devices.
+ * Returns an error if two nodes have the same fence device and plug. Devices are compared both by host name
+ * and by IP address.
  */
 export function findNodesSharingFencePlug(devices: readonly FenceDeviceWithAddresses[]): string | undefined {
   const byName = Map.groupBy(devices, describeTarget);
@@ -261,9 +272,8 @@ function findOptionFault(name: string, value: string): string | undefined {
 function isPasswordProgram(name: string, value: string): boolean {
   if (name === 'ipmitool_path') return value === IPMITOOL_WRAPPER_PATH;
 
-  // Remove one harmless argument before comparing the path: the BMC address that tells our script which
-  // password to print. No other argument is accepted, because the fence agent passes `password_script` to a
-  // shell.
+  // Our password script may have one argument, the BMC address. Remove it before comparing the path. Accept
+  // nothing else, because the fence agent passes `password_script` to a shell.
   const script = value.replace(/ [\w.:%[\]-]+$/, '');
   return (
     name === 'password_script' &&
@@ -294,8 +304,8 @@ const WITH_OTHER_PROGRAM = /^fence_(?:\w+_snmp|ibmblade|intelmodular|ipdu|emerso
 const SECRET = /^(?:passw(?:or)?d(?:_script)?|hexadecimal_kg|community|snmp_priv_passwd(?:_script)?)$/;
 
 /**
- * Returns the name of an option whose secret would be in the arguments of a process (fence-agents 4.12 and
- * 4.16).
+ * Returns the name of a secret option that the fence agent would pass on a command line, where `ps` shows it
+ * (fence-agents 4.12 and 4.16).
  */
 export function findSecretInProcessArguments({
   agent,
@@ -394,8 +404,9 @@ export function isNonSecretOption(name: string): boolean {
 }
 
 /**
- * Hides secrets in an error of a fence agent, which may repeat its options. Very short values stay, because
- * they would match parts of many words.
+ * Replaces the secrets in a fence agent's error message with `***`.
+ *
+ * Secrets of one or two characters are not replaced, because they would match parts of many words.
  */
 export function redactDeviceSecrets(text: string, { options }: FenceDevice, password = ''): string {
   const secrets = Object.entries(options)

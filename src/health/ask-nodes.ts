@@ -17,13 +17,15 @@ import { deleteProblemFile, NODE_AGENT_PROBLEM_FILE_NAME, writeProblemFile } fro
 import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 import { labelProblemWithReportingNode } from './rules/published-problems.ts';
 
-/** The name of the Ganeti hook, below `/etc/ganeti/hooks`, that returns a node's published problems. */
+/**
+ * The name of the hook below `/etc/ganeti/hooks` that prints the problems found by a node's resource agents.
+ */
 export const NODE_PROBLEMS_HOOK_NAME = 'maintd-problems';
 
 /**
- * The interval between polls of the nodes. The normal interval matches that of the resource agents' monitors.
- * The shorter one applies when a node has not answered, because the cluster's health is unknown until it
- * does.
+ * How often the master polls the nodes for their problems.
+ * - `normal` equals the monitor interval of the resource agents.
+ * - `silent` applies while a node does not answer. It is short, because the health is unknown meanwhile.
  */
 const ASK_MS = { normal: 20_000, silent: 4_000 } as const;
 
@@ -65,9 +67,10 @@ const TEXT = v.pipe(
 const STEP = v.object({ text: TEXT, command: v.optional(TEXT), host: v.optional(TEXT) });
 
 /**
- * The schema of the remedy (the advice to the administrator) in a problem from another node. An overlong
- * remedy is dropped in favour of the default for the problem's code, because a truncated command would be
- * unsafe to run.
+ * The schema of the advice to the administrator in a problem from another node.
+ *
+ * Overlong advice is dropped, so that the default advice for the problem's code is shown. Truncating it could
+ * produce an unsafe command.
  */
 const REMEDY = v.pipe(
   v.array(STEP),
@@ -78,9 +81,9 @@ const REMEDY = v.pipe(
 );
 
 /**
- * The schema of a problem that another node reports. Two fields are not accepted from nodes: `isPublic`,
- * which would put the text on the unauthenticated status page, and `cause`, by which problems are merged, so
- * that one node's problem could hide another's.
+ * The schema of a problem that another node reports. Two fields are left out on purpose:
+ * - `isPublic` would let the node put any text on the unauthenticated status page.
+ * - `cause` would let it hide another node's problem, because problems with the same cause are merged.
  */
 const PROBLEM = v.object({
   code: v.string(),
@@ -101,7 +104,7 @@ const ANSWER = v.tupleWithRest(
   v.object({ source: v.string(), untilMs: v.number(), problems: v.array(PROBLEM) }),
 );
 
-/** The daemon's task that polls every online node for its problems, and publishes them on the master. */
+/** The daemon's task that polls every online node for its problems, and stores them for `gnt-ha status`. */
 export class PollNodeProblemsTask implements PeriodicTask {
   readonly name = 'node-problems';
   readonly #env: Env;
@@ -127,8 +130,8 @@ export class PollNodeProblemsTask implements PeriodicTask {
     if (isRunning || clock.monotonic() < this.#nextCheckMs) return false;
     this.#nextCheckMs = clock.monotonic() + ASK_MS.silent;
 
-    // A membership change restarts the timers after which unresponsive nodes are reported. Ignore ring
-    // changes while Corosync is flapping, or those timers would never expire.
+    // After a membership change, silent nodes get a new grace period before they are reported. Ignore new
+    // rings while Corosync is flapping, or the grace period would never end.
     const membership = [readSsconfLines(files, 'online_nodes'), isUnstable || this.#ring];
     if (!isDeepStrictEqual(membership, this.#membership)) this.#resetSilence();
     this.#membership = membership;
@@ -157,7 +160,9 @@ export class PollNodeProblemsTask implements PeriodicTask {
     return isUnstable;
   }
 
-  /** Forgets which nodes were silent and makes a poll due, because a silent node may have just rejoined. */
+  /**
+   * Forgets which nodes did not answer, and schedules an immediate poll. Such a node may have just rejoined.
+   */
   #resetSilence(): void {
     this.#dueMs = 0;
     for (const node of this.#silentSinceMs.keys()) deleteProblemFile(this.#env, `node-${node}`);
@@ -182,8 +187,9 @@ export class PollNodeProblemsTask implements PeriodicTask {
   }
 
   /**
-   * Stores a node's reported problems on the master, for the cluster status. A node that gave no report is
-   * polled again soon, and becomes a problem itself only after `SILENCE_MS`.
+   * Stores a node's reported problems on the master, for the cluster status.
+   *
+   * A node that gave no report is polled again soon. After `SILENCE_MS`, its silence is stored as a problem.
    */
   #publish(node: string, { found, silence }: NodeProblems): void {
     if (silence === undefined) {

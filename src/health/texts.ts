@@ -22,9 +22,10 @@ export function formatProblemLines(problem: Problem): readonly string[] {
 }
 
 /**
- * Returns the problems to display. During a recovery, an extra problem lists the instances that are still
- * down, to explain why the health is critical. The extra problem triggers no notification, and its Prometheus
- * alert fires only after two minutes.
+ * Returns the problems to display.
+ *
+ * During a recovery, the health may be critical only because instances are still down. An extra problem then
+ * lists those instances. It triggers no notification, and its Prometheus alert waits two minutes.
  */
 export function listHealthProblemsForDisplay(health: ClusterHealth): readonly Problem[] {
   const { problems } = health;

@@ -52,8 +52,8 @@ export function countByLabel<T>(
 }
 
 /**
- * The reasons for which an instance is shown as unprotected: its automatic restart after a node failure is
- * not assured, and no administrator has accepted that risk.
+ * The values of an instance's `protection` that count as unprotected. Such an instance may stay down after a
+ * node failure, and no administrator has accepted that risk.
  */
 export const UNPROTECTED_INSTANCE_REASONS: readonly string[] = [
   ...Object.keys(ALL_FAILOVER_RISK_TEXTS),
@@ -62,11 +62,11 @@ export const UNPROTECTED_INSTANCE_REASONS: readonly string[] = [
 ];
 
 /**
- * Returns a problem's specific advice if it may be shown without a login. Otherwise the result is undefined,
- * and the caller shows the generic advice for the problem's code.
+ * Returns a problem's own advice, if it may be shown without a login. If not, the caller shows the generic
+ * advice for the problem's code.
  *
- * Advice on an instance repair is always returned. It contains only names and commands, and the generic
- * advice to retry the repair could erase data that is still on a dead node.
+ * Advice on an instance repair may always be shown, because it contains only names and commands. The generic
+ * advice would be dangerous here: retrying the repair could erase data that is still on a dead node.
  */
 export function findRemedyShownWithoutLogin({
   code,

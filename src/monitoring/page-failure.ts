@@ -32,8 +32,8 @@ export function renderFailureSection(
   }
 
   const report = buildFailureReport(last, health);
-  // The reports of earlier failures get no current health, because an instance's present state says nothing
-  // about how those recoveries ended.
+  // Do not pass the current health for earlier failures. An instance's present state says nothing about how
+  // an earlier recovery ended.
   const earlier = failures
     .slice(-1 - MAX_EARLIER, -1)
     .map((failure) => buildFailureReport(failure, undefined));

@@ -18,10 +18,7 @@ const STATE_TONES: Readonly<Record<InstanceHealth['state'], StatusColour>> = {
   running: 'ok',
 };
 
-/**
- * The number of node cards up to which they are sorted only by name. With more cards than fit on one screen,
- * nodes with problems come first.
- */
+/** The number of node cards that fit on one screen. If there are more, the nodes with problems come first. */
 const MAX_FIXED_CARDS = 4;
 
 /**
@@ -31,8 +28,8 @@ const MAX_FIXED_CARDS = 4;
 const MAX_OPEN = { card: 8, cluster: 60 } as const;
 
 /**
- * Returns a short label that says whether an instance would be restarted after a node failure. It omits the
- * reason and is empty for an unchecked instance, because the top of the page shows both.
+ * Returns a short label that says whether an instance would be restarted after a node failure. The label is
+ * empty if that has not been checked. Details are left to the top of the page.
  */
 function outlineProtection({ protection }: InstanceHealth): string {
   if (hasUnacceptedFailoverRisk(protection)) return 'not protected';
@@ -76,7 +73,9 @@ function toNodeTone(isMember: boolean, isInService: boolean): StatusColour {
   return isInService ? 'ok' : 'warning';
 }
 
-/** Sorts cards by name and, if there are many, first by the state of the node and of its worst instance. */
+/**
+ * Sorts the node cards by name. In a large cluster, the cards with an unhealthy node or instance come first.
+ */
 function sortCards(cards: readonly Card[]): readonly Card[] {
   const rank = ({ tone, instances }: Card): number => {
     const worst = instances?.[0];

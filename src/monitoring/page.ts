@@ -39,9 +39,11 @@ import { renderDocument } from './page-frame.ts';
 import { renderNodeSection } from './page-nodes.ts';
 
 /**
- * Renders the status page, which is designed to be read on a phone. The page has no login, so it shows only
- * names, states, codes and numbers, and no text that may quote a script or a user. Its script refreshes the
- * elements that have the attribute `data-live`.
+ * Renders the status page, which is designed to be read on a phone. Elements with the attribute `data-live`
+ * refresh automatically.
+ *
+ * The page has no login. It must show only names, states, codes and numbers, and never a script's output or a
+ * user's text.
  */
 export function renderStatusPage(view: ClusterStatusWithFailures, nowMs: number): string {
   const { cluster, health, snapshot, repairs } = view;
@@ -91,7 +93,8 @@ function renderTile(title: string, tone: StatusColour, value: string | number, n
 }
 
 /**
- * Renders a tile that counts some items of a list. The tile has the colour `tone` unless the count is zero.
+ * Renders a tile such as "2 of 10", which counts the items that match `isCounted`. The tile has the colour
+ * `tone` unless the count is zero.
  */
 function renderCount<T>(
   title: string,
@@ -142,8 +145,10 @@ function warnOfOldPass({ repairs, snapshot }: ClusterStatusWithFailures, nowMs: 
 }
 
 /**
- * Returns the problems in a form that may be shown without a login. Those that are not public are merged by
- * code and remedy, and get the title of the code as their text.
+ * Returns the problems in a form that may be shown without a login.
+ *
+ * Unless a problem has `isPublic`, its text is replaced by the fixed title of its code. Such problems are
+ * merged if they have the same code and remedy.
  */
 function toPublicProblems(problems: readonly Problem[]): readonly Problem[] {
   const groups = Map.groupBy(problems, (problem) =>

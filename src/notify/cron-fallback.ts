@@ -74,9 +74,10 @@ async function isMasterOnAnotherHost(env: Env, { masterIp }: Ssconf): Promise<bo
 }
 
 /**
- * Deletes this node's file of sent notifications, unless the node is a master candidate. The master marks
- * problems as resolved only in the files of candidates. On any other node a problem would stay marked as
- * announced, and its next occurrence would send no notification.
+ * Deletes this node's file of sent notifications, unless the node is a master candidate.
+ *
+ * The file keeps a problem from being announced twice. When the problem ends, the master updates the file,
+ * but only on master candidates. Any other node would never announce that problem again.
  * Scenario: `a-node-that-is-no-candidate-tells-each-loss-of-quorum`.
  */
 function forgetProblems(env: Env, { masterCandidates, primaryIps }: Ssconf): void {
@@ -86,8 +87,10 @@ function forgetProblems(env: Env, { masterCandidates, primaryIps }: Ssconf): voi
 }
 
 /**
- * Whether this node sends the notifications of its partition. The sender is the master, or else the first
- * member. Without Pacemaker no member is known, so every node sends.
+ * Whether this node sends the notifications of its partition.
+ *
+ * The master sends them if it is in the partition. Otherwise the first member does, with master candidates
+ * preferred. If Pacemaker does not answer, every node sends.
  */
 async function isSender(env: Env, status: ClusterStatus): Promise<boolean> {
   const { ssconf, cluster } = status.snapshot;

@@ -23,10 +23,7 @@ const MAX_OUTPUT_BYTES = 65_536;
 /** The age at which an undelivered message is given up. */
 const MAX_AGE_MS = 3 * 86_400_000;
 
-/**
- * How long a message whose delivery fails blocks the later messages to the same receiver. After this time,
- * they are sent out of order.
- */
+/** How long later messages wait behind one that a receiver keeps refusing. After that, they overtake it. */
 const IN_ORDER_MS = 3_600_000;
 
 /** Returns the object that a receiver reads as JSON on its standard input. */
@@ -111,8 +108,8 @@ function markDelivered(logbook: LocalLogbook, id: string, receiver: string): voi
 }
 
 /**
- * The age at which the file with the start and end times of problems is ignored. After so long without an
- * update, a problem may have ended and returned unnoticed.
+ * The maximum age of the file that records when each problem began and ended. An older file is ignored,
+ * because a problem may have ended and returned since it was written.
  */
 const TIMES_VALID_MS = 300_000;
 
@@ -133,8 +130,7 @@ function readTimes(env: Env, nowMs: number): ProblemStartAndEndTimes {
 type Sender = Pick<NotificationDecisionFacts, 'cluster' | 'receivers' | 'health' | 'isMaster'>;
 
 /**
- * Queues the notifications that are due in the logbook (the file of failures and messages), from which they
- * are delivered later.
+ * Adds the due notifications to the logbook, the file of node failures and messages. It does not send them.
  */
 export function queueDueNotifications(env: Env, logbook: LocalLogbook, sender: Sender): void {
   const nowMs = env.clock.now();

@@ -20,8 +20,9 @@ import {
 import { toProblemKey } from '../state/problems.ts';
 
 /**
- * When each problem appeared (`present`) or disappeared (`gone`), as this host's uptime in milliseconds, by
- * the key that identifies the problem.
+ * When each problem appeared (`present`) or disappeared (`gone`).
+ *
+ * A key identifies a problem, for example `node h3`. The times are this host's uptime in milliseconds.
  */
 export interface ProblemStartAndEndTimes {
   readonly present: Readonly<Record<string, number>>;
@@ -39,7 +40,9 @@ export interface NotificationDecisionFacts {
   /** The node that sends the notifications. */
   readonly host: string;
   readonly receivers: readonly string[];
-  /** The health of the cluster, or undefined if it was not observed this time: see `mayPollClusterHealthNow`. */
+  /**
+   * The health of the cluster, or undefined if the caller has not polled it (see `mayPollClusterHealthNow`).
+   */
   readonly health: ClusterHealth | undefined;
   /** Whether this node is the master, which alone may declare a problem resolved. */
   readonly isMaster: boolean;
@@ -49,17 +52,22 @@ type FactsWithHealth = NotificationDecisionFacts & { readonly health: ClusterHea
 
 const WAIT_MS = {
   /**
-   * How long a problem must last to be announced. The time is under a minute, so that the cron job that
-   * notifies when the daemon is down announces a problem on its second run.
+   * How long a problem must last before a notification is sent.
+   *
+   * When the daemon is down, a cron job sends notifications once a minute. The time is a little shorter, so
+   * that the job's second run announces the problem.
    */
   problem: 45_000,
   /** How long a problem may disappear and still count as the same problem. */
   gap: 50_000,
-  /** How long an expected effect of a maintenance or a pause must last to be announced. */
+  /**
+   * How long a notification waits if the problem is an expected effect of a maintenance or `gnt-ha pause`.
+   */
   planned: 3_600_000,
   /**
-   * How long a problem must be gone to be announced as resolved. The time exceeds the minute that a restarted
-   * daemon needs to detect some problems again.
+   * How long a problem must be gone before a "resolved" notification is sent.
+   *
+   * A restarted daemon needs a minute to detect some problems again, so the time must be longer than that.
    */
   over: 90_000,
   /**
@@ -118,7 +126,8 @@ export function decideDueNotifications(
   const nextTimes = updateTimes(times, logbook, withHealth);
   logbook = closeProblems(logbook, nextTimes, withHealth);
 
-  // The report of a recovery lists the remaining problems, so they need no message of their own.
+  // Announce no problems during the recovery from a node failure. The "recovered" notification will list
+  // those that remain.
   const isRecovering =
     health.isActing && logbook.failures.some((failure) => isReportExpected(failure, facts));
   if (!isRecovering) logbook = announceProblems(logbook, nextTimes, withHealth);
@@ -126,7 +135,7 @@ export function decideDueNotifications(
   return { logbook, times: nextTimes };
 }
 
-/** Whether the report on the recovery from a failure is still to be sent, and can be expected soon. */
+/** Whether the "recovered" notification for a node failure is likely to be sent soon. */
 function isReportExpected(failure: FailureRecord, { nowMs }: NotificationDecisionFacts): boolean {
   const isOnTime = failure.endedMs !== null || Math.abs(nowMs - failure.seenMs) < WAIT_MS.recovery;
   return failure.notified !== 'recovered' && isOnTime && areAllOffline(failure);
@@ -162,7 +171,10 @@ function updateTimes(
   };
 }
 
-/** Returns the key of each current problem, with the time that it must last before it is announced. */
+/**
+ * Returns how long each current problem must last before a notification is sent. The keys identify the
+ * problems, for example `node h3`.
+ */
 function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
   const isPlanned = problems.some(createReasonCodeFilter('planned'));
   const waitFor = (problem: Problem): number => {
@@ -183,9 +195,11 @@ function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, n
 }
 
 /**
- * Returns the keys under which a problem is remembered as announced, one for each affected instance or node.
- * The key of an outage omits the problem's code, so that the outage is announced only once even if its code
- * changes.
+ * Returns the keys that identify a problem, such as `GNH435 db`. There is one for each affected instance or
+ * node. Each key causes only one notification.
+ *
+ * The key of an outage has no problem code, as in `node h3`. The code may change during the outage, and that
+ * should not cause another notification.
  */
 function toKeys(problem: Problem): readonly string[] {
   const { code, node, instances = [] } = problem;
@@ -195,16 +209,17 @@ function toKeys(problem: Problem): readonly string[] {
   if (createReasonCodeFilter('planned')(problem)) return [code];
   if (!isAway || node === undefined) return [toProblemKey(problem)];
 
-  // Each key is announced only once. A critical problem gets an extra key, so that a new notification is sent
-  // when a node's warning becomes critical.
+  // Add a second key for a critical outage. If the outage began as a warning, `node NAME` has already been
+  // announced, and only a new key causes another notification.
   return createReasonCodeFilter('critical')(problem)
     ? [`node ${node}`, `critical-node ${node}`]
     : [`node ${node}`];
 }
 
 /**
- * Whether a problem that is no longer listed has really ended. Returns false if this node may merely be
- * unable to see the problem, for example without quorum.
+ * Whether a problem that has disappeared from the cluster's health may be treated as resolved.
+ *
+ * Returns false if this node may just be unable to detect the problem, for example without quorum.
  */
 function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean {
   const [code = ''] = key.split(' ');
@@ -217,8 +232,8 @@ function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean 
 }
 
 /**
- * Returns the keys of the current problems that no notification has announced yet, each with the time that
- * the problem must last first.
+ * Returns the current problems that no notification has announced yet. Each entry has the problem's key, and
+ * how long the problem must last before it is announced.
  */
 function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (readonly [string, number])[] {
   const announced = new Set(messages.flatMap(({ open }) => open));
@@ -293,9 +308,10 @@ function fitProblems(problems: readonly Problem[]): readonly Problem[] {
 }
 
 /**
- * Whether the failure record of a dead master may wrongly say that the node still needs `gnt-ha recover`.
- * Nothing updates that record while there is no master, so it is believed only if the current health also
- * lists the node as not fenced.
+ * Whether the failure record of a dead master may be wrong in saying that `gnt-ha recover` is still needed.
+ *
+ * Nothing updates the record while the cluster has no master. It is therefore trusted only if the current
+ * health also lists the dead master as not fenced.
  * Scenario: `no-message-says-that-nothing-was-done-after-the-master-was-recovered`.
  */
 function isOutdated(failed: FailedNode, health: ClusterHealth | undefined): boolean {
@@ -364,8 +380,9 @@ function isReportDue(
   if (receivers.length === 0) return true;
   if (health === undefined) return false;
 
-  // The guests may run before the master role has finished starting, and the health is unknown until a
-  // returning node has reported. Both states end without an administrator, so the report waits for them.
+  // Delay the "recovered" notification in two further cases, both of which end by themselves:
+  // - The guests already run, but the master role is still starting.
+  // - The health is unknown, because a node that has rejoined has not reported its problems yet.
   const hasNoMaster = health.problems.some(({ code }) => code === Reason.noMaster);
   const isSettling = health.isActing || health.state === 'unknown' || hasNoMaster;
 
@@ -373,8 +390,8 @@ function isReportDue(
 }
 
 /**
- * Adds the messages `failed` and `recovered` for one failure when they are due, and notes that in the
- * failure's record.
+ * Queues the "failed" and "recovered" notifications for a node failure, when they are due. The field
+ * `notified` of the failure record remembers which were queued.
  */
 function announceFailure(before: Logbook, failure: FailureRecord, facts: NotificationDecisionFacts): Logbook {
   const { id, notified } = failure;
@@ -400,18 +417,16 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: Notific
 const RESTARTS_MS = {
   /** How long to wait for further restarts, because guests that crash together start one after the other. */
   quiet: 20_000,
-  /**
-   * The longest time after an instance's crash for which the notification is postponed to include the
-   * restarts of other instances.
-   */
+  /** The longest wait for further restarts before the notification is sent, counted from the first crash. */
   max: 120_000,
   /** The shortest time between two messages about restarts. */
   apart: 600_000,
 } as const;
 
 /**
- * Queues one notification for all instances that were restarted after their first crash. Repeated crashes are
- * reported separately, as the problem GNH437.
+ * Queues one notification that lists the instances which crashed and were restarted.
+ *
+ * An instance that keeps crashing is reported separately, as the problem GNH437.
  */
 function announceRestarts(logbook: Logbook, facts: NotificationDecisionFacts): Logbook {
   const unannounced = logbook.crashes.filter(({ isTold }) => !isTold);
@@ -489,8 +504,8 @@ function announceProblems(
   const affected = [...new Set(names)].filter(isNew);
   const hasNewOutage = health.instances?.filter(isInstanceDown).some(({ instance }) => isNew(instance));
 
-  // Keep the title specific to the new problem, because the later `resolved` notification repeats it when
-  // other instances may be down.
+  // The title describes only the new problem, not the whole cluster. The "resolved" notification repeats this
+  // title later, and other instances may be down by then.
   const title = worst === undefined ? 'more instances do not run' : formatProblemTitle(worst);
   const draft: Draft = {
     id: `${nowMs}-${host}-attention`,
@@ -506,8 +521,9 @@ function announceProblems(
 }
 
 /**
- * Forgets the keys of problems that have ended, so that they are announced again if they return.
- * Adds a `resolved` message when the last problem of an earlier message has ended.
+ * Marks the problems that have ended as closed, so that they are announced again if they return.
+ *
+ * Once all problems of an earlier notification have ended, a "resolved" notification is queued.
  */
 function closeProblems(logbook: Logbook, { gone }: ProblemStartAndEndTimes, facts: FactsWithHealth): Logbook {
   const { uptimeMs, health } = facts;

@@ -9,9 +9,10 @@ import { runTool } from '../env/tools.ts';
 export const MASTER_CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
 /**
- * The node attribute by which a node reports that it has accepted the master named in the value, and runs no
- * instance. The report goes through Pacemaker, because the node's noded still rejects RPC calls from that
- * master.
+ * The attribute by which a node reports that it has accepted another master and runs no instance. The value
+ * names that master.
+ *
+ * The master cannot ask the node directly, because the node's noded still rejects its RPC calls.
  */
 export const YIELDED_TO_MASTER_ATTRIBUTE = 'ganeti-given-way-to';
 
@@ -19,15 +20,15 @@ export const YIELDED_TO_MASTER_ATTRIBUTE = 'ganeti-given-way-to';
 export const SHUTTING_DOWN_ATTRIBUTE = 'ganeti-going-down';
 
 /**
- * The attribute that lets a node continue its shutdown. The master copies the value of `SHUTTING_DOWN_ATTRIBUTE`
- * into it once no instance is left to migrate.
+ * The attribute by which the master lets a node continue its shutdown, once no instance is left to migrate.
+ * Its value is copied from the node's `SHUTTING_DOWN_ATTRIBUTE`.
  */
 export const SHUTDOWN_ALLOWED_ATTRIBUTE = 'ganeti-may-go-down';
 
 /** The attribute that a node has while it cannot write its files or run the maintenance daemon. */
 export const UNHEALTHY_NODE_ATTRIBUTE = 'ganeti-sick';
 
-/** The attribute that an unhealthy master sets on itself and on its successor to hand over the role. */
+/** The attribute by which an unhealthy master hands over the master role. It is set on both nodes. */
 export const MASTER_HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 
 export const CRM_TIMEOUT_MS = 10_000;

@@ -9,11 +9,12 @@ const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider
 const NO_SUCH_OBJECT = 105;
 
 /**
- * The `crm-debug-origin` of the operation records that Pacemaker rewrites for the DC when a node joins.
+ * The `crm-debug-origin` of operation history entries that Pacemaker has rebuilt when a node joined.
  *
- * The rewrite leaves out the record of a degraded monitor, although that monitor still runs (observed with
- * Pacemaker 3.0.0). Rewritten records therefore cannot show whether a monitor was cancelled. To be safe,
- * ganeti-maintd restarts all monitors after each maintenance mode (daemon/cleanup-task.ts).
+ * A rebuilt history cannot show whether a monitor was cancelled. It omits a monitor that returned
+ * OCF_DEGRADED, even though the monitor still runs (observed with Pacemaker 3.0.0).
+ *
+ * To be safe, ganeti-maintd restarts all monitors after each maintenance mode (daemon/cleanup-task.ts).
  */
 const REBUILT = 'build_active_RAs';
 
@@ -27,7 +28,8 @@ export interface MonitorOperationHistory {
    */
   readonly isDoubtful: boolean;
   /**
-   * The transition keys of each running monitor and of the start or probe before it, by "RESOURCE on NODE".
+   * The running monitors, by "RESOURCE on NODE". `monitor` is the transition key of the monitor. `start` is
+   * that of the resource's last start or probe.
    */
   readonly running: ReadonlyMap<string, { readonly start: string; readonly monitor: string }>;
 }
@@ -54,8 +56,9 @@ export async function queryMonitorOperationHistory(
 }
 
 /**
- * Whether any recurring monitor was restarted without a restart of its resource, compared with the earlier
- * operation history `before`. Such a restart is a sign that maintenance mode has ended in between.
+ * Whether Pacemaker has restarted a recurring monitor, but not its resource, since `before` was read.
+ *
+ * This is a sign that maintenance mode has ended in the meantime.
  */
 export function wasAnyRecurringMonitorRestarted(
   before: MonitorOperationHistory['running'],
@@ -96,8 +99,9 @@ function readHistory(elements: readonly XmlElement[]): MonitorOperationHistory {
 }
 
 /**
- * Returns the operation history entry of a recurring monitor that reported OCF_DEGRADED. Returns undefined if
- * another entry shows that the monitor is still scheduled, or that a later operation has run.
+ * Returns the history entry of a recurring monitor that reported OCF_DEGRADED and may have been cancelled.
+ *
+ * Returns undefined if the monitor is still scheduled, or if a later operation has run on the resource.
  */
 function findLastDegraded(records: readonly OperationRecord[]): OperationRecord | undefined {
   // The exit codes 190 and 191 are OCF_DEGRADED and OCF_DEGRADED_PROMOTED.

@@ -9,10 +9,9 @@ import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
 
 /**
- * Whether Pacemaker manages Ganeti, that is, whether the CIB on disk contains one of our resource agents.
- *
- * Pacemaker need not be running. The result is true if the CIB exists but is unreadable, and false for the
- * empty one-node cluster that Debian starts when Pacemaker is installed.
+ * Whether the CIB on disk contains one of our resource agents. Pacemaker need not be running.
+ * - A CIB that exists but is unreadable gives true.
+ * - The empty cluster that Debian starts when Pacemaker is installed gives false.
  */
 export function isGanetiManagedByPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);
@@ -34,8 +33,9 @@ export async function readCibConfigurationFromDisk(
 }
 
 /**
- * Returns the permanent node attribute `ganeti-name` by Pacemaker name, or an empty map if the CIB is
- * unreadable. The values come from the file on disk, because crm_mon prints no attributes for offline nodes.
+ * Maps each node's Pacemaker name to its attribute `ganeti-name`. The map is empty if the CIB is unreadable.
+ *
+ * The values come from the CIB on disk, because crm_mon prints no attributes for offline nodes.
  */
 export async function readGanetiNameAttributes(env: Env): Promise<ReadonlyMap<string, string>> {
   const configuration = await readCibConfigurationFromDisk(env, `"${GANETI_NAME_ATTRIBUTE}"`);
@@ -79,9 +79,7 @@ export interface ResourceAgentInstance {
   readonly unmanaged?: true;
   /** Whether a stop has failed, so that Pacemaker leaves the resource alone until a cleanup. */
   readonly blocked?: true;
-  /**
-   * Whether the last action has failed. Pacemaker shows the resource as started until it has been stopped.
-   */
+  /** Whether the resource's last action has failed. Its role stays `Started` until Pacemaker stops it. */
   readonly failed?: true;
   /** The IDs of the clones and groups that contain the resource. A ban of one of them applies to it, too. */
   readonly containers: readonly string[];
@@ -245,8 +243,9 @@ function failuresOn(nodeHistory: XmlElement): readonly ResourceBan[] {
 }
 
 /**
- * Returns the nodes that have the master role according to Pacemaker, by Pacemaker name. There
- * `ganeti-master` is started, or `ganeti-master-promotable` is promoted (role `Master` before 2.1).
+ * Returns the Pacemaker names of the nodes that run the Ganeti master role. On such a node:
+ * - `ganeti-master` is started, or
+ * - `ganeti-master-promotable` is promoted (role `Master` before Pacemaker 2.1).
  */
 export function findPacemakerMasters({ instances }: Pick<ResourcePlacement, 'instances'>): readonly string[] {
   const holders = instances.filter(isMasterInstance).flatMap(({ nodes }) => nodes);
@@ -352,8 +351,8 @@ export const PROPERTY_SET_ID = 'ganeti-ha-orders';
 export const PROPERTY_PREFIX = 'ganeti-ha-';
 
 /**
- * Returns all properties of our set from Pacemaker on this node. The file on disk is not used, because it is
- * outdated if the disk is full.
+ * Reads ganeti-ha's cluster properties from this node's live CIB. cib.xml is not used, because it is outdated
+ * if the disk is full.
  */
 export async function queryGanetiHaProperties(
   env: Env,

@@ -15,8 +15,9 @@ export const RENAMED_STONITH_PROPERTIES: ReadonlyMap<string, string> = new Map(
 );
 
 /**
- * Whether the Pacemaker version named in a text is 3.0.2 or later, and so accepts `fencing-*` as names of the
- * `stonith-*` properties. Returns undefined if the text contains no version.
+ * Whether `text` names Pacemaker 3.0.2 or later. Returns undefined if it contains no version.
+ *
+ * 3.0.2 has renamed the `stonith-*` properties to `fencing-*`.
  */
 export function supportsRenamedStonithProperties(text = ''): boolean | undefined {
   const [version] = /\d+\.\d+\.\d+/.exec(text) ?? [];
@@ -44,11 +45,12 @@ export function readClusterProperties(
 }
 
 /**
- * Returns `stonith-watchdog-timeout`: how many seconds Pacemaker waits before it assumes that the watchdog
- * has reset a lost node.
+ * Returns `stonith-watchdog-timeout` in seconds. After this time, Pacemaker assumes that the watchdog has
+ * reset a lost node.
  *
- * @returns Undefined if watchdog fencing is off. 0 if the property is not a plain duration, such as a
- *   negative value, with which each node computes the timeout itself.
+ * There are two special results:
+ * - Undefined: watchdog fencing is off.
+ * - 0: the value is not a plain duration. A negative one, for example, lets each node compute the timeout.
  */
 export function readWatchdogSeconds(configuration: XmlElement | undefined): number | undefined {
   const text = readClusterProperties(configuration)['stonith-watchdog-timeout'] ?? '0';

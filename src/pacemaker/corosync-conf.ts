@@ -107,8 +107,10 @@ export function parseCorosyncNodes(conf: string): readonly CorosyncNode[] {
 }
 
 /**
- * The prefix of the comment in which `gnt-ha setup` lists the link addresses that it copied from Ganeti into
- * a `node` section. The comment is the only way to tell those links from ones that an administrator added.
+ * The start of a comment that `gnt-ha setup` writes into each `node` section of corosync.conf.
+ *
+ * The comment lists the addresses that setup has copied from Ganeti. Without it, setup could not tell its own
+ * links from those that an administrator added.
  */
 const COPIED = '# Addresses in Ganeti at the last gnt-ha setup: ';
 
@@ -133,12 +135,16 @@ interface OutdatedLink {
   /** The name of the setting, such as `ring1_addr`. */
   readonly key: string;
   readonly from: string;
-  /** The new address, or undefined if the node has left that network or already has a link in it. */
+  /**
+   * The address that the link should use now. Undefined if Ganeti has no replacement for the old address, or
+   * if another link already uses the replacement.
+   */
   readonly to: string | undefined;
 }
 
 /**
- * Returns the links that setup has copied from Ganeti, and whose address has since changed there.
+ * Returns a node's Corosync links whose address has changed in Ganeti. Only links that `gnt-ha setup` created
+ * are considered.
  *
  * @param inGaneti The node's current addresses, from `listNodeAddresses`.
  */

@@ -71,7 +71,10 @@ export function listSectionsNamed(items: readonly ConfItem[], name: string): rea
   return items.filter((item): item is ConfSection => item.kind === 'section' && item.name === name);
 }
 
-/** Returns each setting by its path, such as `quorum.two_node`, and each section with an empty value. */
+/**
+ * Flattens the items into pairs of path and value, such as `['quorum.two_node', '1']`. Sections are listed
+ * too, as in `['quorum', '']`.
+ */
 export function listSettings(
   items: readonly ConfItem[],
 ): readonly (readonly [path: string, value: string])[] {

@@ -10,7 +10,7 @@ import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
 export interface ClusterState {
-  /** Whether this partition has quorum. Without a DC quorum is unconfirmed, so the value is false. */
+  /** Whether this partition has quorum. The value is false while no DC is elected. */
   readonly quorum: boolean;
   /** The Pacemaker name of the Designated Controller, if one is elected. */
   readonly dc: string | undefined;
@@ -36,8 +36,9 @@ export interface PacemakerNode {
   /** The node type: `member`, `remote`, `guest`, `ping`, or one that a later Pacemaker adds. */
   readonly type: string;
   /**
-   * Whether Pacemaker lists the node as online. With fencing enabled, that only means that the CIB has it as
-   * a Corosync member, not that it is usable.
+   * Whether Pacemaker lists the node as online.
+   *
+   * An online node may be unusable. With fencing enabled, it only has to be a Corosync member in the CIB.
    */
   readonly online: boolean;
   /**
@@ -53,7 +54,7 @@ export interface PacemakerNode {
   /** Whether Pacemaker expects the node to be a member. A clean shutdown and a fencing both clear this. */
   readonly expectedUp: boolean;
   /**
-   * Whether a remote node was fenced, and no member has connected to it since. Other nodes lack the field.
+   * Whether the node was fenced, and the cluster has not reconnected to it since. Set only for remote nodes.
    */
   readonly fencedSinceConnected?: boolean;
   /**
@@ -66,8 +67,8 @@ export interface PacemakerNode {
 /** An entry of Pacemaker's fencing history. */
 export interface FenceEvent extends FencingAttempt {
   /**
-   * Identifies the event on this host. It does not depend on time zone, daylight saving time or Pacemaker
-   * version.
+   * An ID for the fencing event, valid on this host. It stays the same if the time zone, daylight saving time
+   * or Pacemaker's version changes.
    */
   readonly id: string;
   /** The name of the fenced node, spelled exactly as in Pacemaker's node list (`ClusterState.nodes`). */
@@ -213,9 +214,10 @@ async function addRemoteStatus(
     if (node.type !== 'remote') return node;
 
     const { in_ccm: connected, node_fenced: fenced } = entries.get(node.name) ?? {};
-    // `in_ccm` is `true` for a connected node, or a timestamp since Pacemaker 2.1.7. Pacemaker 3.0.0 leaves
-    // it at 0 even for a connected node; in that case, `node_fenced` being 0 shows that the node is
-    // connected.
+    // For a connected node, `in_ccm` is:
+    // - `true` before Pacemaker 2.1.7;
+    // - a timestamp since 2.1.7;
+    // - 0 in 3.0.0. The node then counts as connected if `node_fenced` is 0.
     const isConnected = connected === '0' ? fenced === '0' : connected === 'true' || Number(connected) > 0;
     const online = node.online && isConnected;
     return { ...node, online, pending: node.pending && online, fencedSinceConnected: Number(fenced) > 0 };

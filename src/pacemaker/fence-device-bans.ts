@@ -9,8 +9,8 @@ import { readFileOrEmpty } from '../env/process.ts';
 import { CIB_FILE } from './cib.ts';
 
 /**
- * The faults for which a fence device is banned. Each text completes the message "the fence device DEVICE ...
- * NODE".
+ * The faults for which a fence device is banned. In a message, the text stands between device and node: "the
+ * fence device DEVICE does not cut the power of NODE".
  */
 const FAULT_TEXTS = {
   'says-off': 'has reported "off" for the running node',

@@ -21,8 +21,9 @@ export type FencingDelayReason = keyof typeof FENCING_DELAY_REASON_TEXTS;
  */
 export interface FencingDelayRecord {
   /**
-   * The state of the fencing delay: `held` while it lasts, `returned` if the node has rejoined the cluster,
-   * and `over` if the delay has ended and the fencing went ahead.
+   * - `held`: the fencing is being delayed.
+   * - `returned`: the node has rejoined the cluster.
+   * - `over`: the delay has ended, and the fencing went ahead.
    */
   readonly state: 'held' | 'returned' | 'over';
   readonly reason: FencingDelayReason;
@@ -32,22 +33,24 @@ export interface FencingDelayRecord {
   /** Corosync's ring sequence number when this record was written. */
   readonly ring: number;
   /**
-   * When a fencing of the node last really failed, or 0 if none has. Attempts that ganeti-ha fails on
-   * purpose, to delay the fencing, are excluded.
+   * When fencing the node last failed, or 0 if it never has. The failures that ganeti-ha causes to delay the
+   * fencing do not count.
    */
   readonly failedMs: number;
 }
 
 /**
- * How long ganeti-ha delays one fencing attempt before it makes the attempt fail, whereupon Pacemaker retries
- * at once. A long delay is split into short attempts, because Pacemaker waits for an attempt's whole timeout
- * if the member that runs it dies.
+ * How long ganeti-ha holds up one fencing attempt. It then makes the attempt fail, and Pacemaker retries at
+ * once.
+ *
+ * One long attempt would be risky: if the node that runs it dies, Pacemaker waits for the whole timeout.
  */
 export const FENCING_DELAY_PER_ATTEMPT_MS = 30_000;
 
 /**
- * How long after the record of a fencing delay was written a failed fencing attempt is attributed to that
- * delay rather than to the fence device, by the state of the delay.
+ * The time window in which a failed fencing attempt counts as caused by our delay, not by the fence device.
+ *
+ * The window begins when the record of the delay is written. Its length depends on the record's `state`.
  */
 const REFUSES_MS = { held: FENCING_DELAY_PER_ATTEMPT_MS + 15_000, returned: 5_000, over: 0 } as const;
 
@@ -122,17 +125,19 @@ export interface FencingAttempt {
 export const DEFAULT_STONITH_TIMEOUT_MS = 60_000;
 
 /**
- * How long a fencing attempt that ganeti-ha has failed on purpose, to delay the fencing, is still shown as
- * pending. This bridges the gap until Pacemaker's retry appears in the fencing history.
+ * The time allowed for Pacemaker's retry to appear in the fencing history.
+ *
+ * ganeti-ha delays a fencing by making attempts fail. Such an attempt is shown as pending for this long.
  */
 const RETRY_MS = 3_000;
 
 /**
- * Corrects an entry of the fencing history for a fencing delay, during which ganeti-ha makes Pacemaker's
- * attempts fail on purpose.
+ * Corrects an entry of the fencing history, so that a delayed fencing does not look like a failed one.
  *
- * @returns An empty list for such a deliberate failure, because it says nothing about the fence device. Any
- *   other attempt is returned, with the reason in `heldFor` if it is or was delayed.
+ * ganeti-ha delays a fencing by making Pacemaker's attempts fail. Such a failure says nothing about the fence
+ * device. It is shown as pending for a moment, and then dropped.
+ *
+ * @returns A list with the attempt, or an empty list to drop it. `heldFor` gives the reason for any delay.
  */
 export function adjustFenceEventForDelay<T extends FencingAttempt>(
   attempt: T,
@@ -159,7 +164,9 @@ export function adjustFenceEventForDelay<T extends FencingAttempt>(
 }
 
 /**
- * The value of `stonith-max-attempts` that ganeti-ha needs. It delays a fencing, for example during `gnt-ha
- * pause`, by making the attempts fail. With the default of 10, Pacemaker would give up before the delay ends.
+ * The value of `stonith-max-attempts` that ganeti-ha needs.
+ *
+ * ganeti-ha delays a fencing by making Pacemaker's attempts fail, for example during `gnt-ha pause`. With the
+ * default of 10, Pacemaker would give up before the delay ends.
  */
 export const STONITH_MAX_ATTEMPTS_SETTING = { property: 'stonith-max-attempts', value: 1_000_000 } as const;

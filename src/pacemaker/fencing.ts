@@ -54,9 +54,13 @@ export async function listUsableFenceDevices(
 }
 
 /**
- * The reasons for which ganeti-ha requests or confirms a fencing, in this order: `gnt-ha rehearse`, a node
- * that stays out of the cluster, a node that reports a fault, `gnt-ha fence`, `gnt-ha recover`, and a power
- * cycle through noded.
+ * Why ganeti-ha asks Pacemaker to fence a node, or tells it that a node is off:
+ * - `rehearsal`: `gnt-ha rehearse`.
+ * - `missing`: the node stays out of the cluster.
+ * - `fault`: the node reports a fault.
+ * - `person`: `gnt-ha fence`.
+ * - `recover`: `gnt-ha recover`.
+ * - `powercycle`: the node was power-cycled through noded.
  */
 const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover', 'powercycle'] as const;
 

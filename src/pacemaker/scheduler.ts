@@ -12,9 +12,7 @@ import type { PacemakerNode } from './crm-mon.ts';
  */
 export interface SchedulerPrediction {
   readonly fenced: readonly string[];
-  /**
-   * The nodes that run the master role. A failed node is still among them if nothing stops the role there.
-   */
+  /** The nodes that would have the master role. A failed master is listed if Pacemaker could not stop it. */
   readonly masters: readonly string[];
   /** The nodes that run `ganeti-node`. */
   readonly withNodeRole: readonly string[];
@@ -102,8 +100,8 @@ async function formatFailure(
 ): Promise<string> {
   if (type !== 'remote') return `--node-fail=${name}`;
 
-  // A remote node has no membership. It fails through the monitor of its connection, on the member that hosts
-  // that connection.
+  // A remote node is not a Corosync member. Simulate its failure as a failed monitor of its connection
+  // resource, on the member that runs that resource.
   const args = ['--locate', '--quiet', '--resource', name];
   const outcome = await env.run({ program: 'crm_resource', args, timeoutMs: TIMEOUT_MS });
   const member = outcome.kind === 'exited' ? outcome.stdout.trim() : '';

@@ -59,11 +59,15 @@ export type HealthLevel = (typeof HEALTH_STATES)[number];
 /** The overall state of the cluster, with its problems and the state of each instance. */
 export interface ClusterHealth {
   readonly state: HealthLevel;
-  /** Whether a job of ganeti-ha is unfinished or about to be submitted, which is not a problem in itself. */
+  /**
+   * Whether ganeti-ha is running a Ganeti job or about to submit one. This can be true in a healthy cluster.
+   */
   readonly isActing: boolean;
   /** The current problems, with causes before their consequences. The list is empty if the state is `ok`. */
   readonly problems: readonly Problem[];
-  /** The instances as the maintenance daemon has seen them, or null if it has not, as on any non-master node. */
+  /**
+   * The instances as the maintenance daemon last saw them. Null if unknown, as on any node but the master.
+   */
   readonly instances: readonly InstanceHealth[] | null;
 }
 
@@ -98,9 +102,12 @@ export interface HealthAssessmentFacts
 }
 
 /**
- * A command, such as a rolling maintenance, that waits for a healthy cluster before it takes a node out of
- * service. Two problems do not make it wait: disabled automatic repairs, and the maintenance of `node`, on
- * which the command itself is working.
+ * A command that waits for a healthy cluster before it takes a node out of service, such as a rolling
+ * maintenance.
+ *
+ * The command does not wait for these two problems:
+ * - automatic repairs are disabled;
+ * - `node`, the node that the command is working on, is in maintenance.
  */
 export interface CommandAwaitingHealthyCluster {
   readonly node?: string;
@@ -157,8 +164,8 @@ export function assessHealth(facts: HealthAssessmentFacts): ClusterHealth {
     return { state: isCritical ? 'critical' : 'unknown', isActing: false, problems, instances };
   }
 
-  // An instance that should run but does not is listed as a problem only after a grace period (`isRecoveryOverdue`).
-  // Until then, the cluster is shown as waiting for that instance.
+  // An instance that should run but does not is reported as a problem only after a grace period
+  // (`isRecoveryOverdue`). Until then, the status says that ganeti-ha is working.
   const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
   const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
   if (isCritical || instances?.some(isInstanceDown)) return { ...health, state: 'critical' };
@@ -173,8 +180,9 @@ export function assessHealth(facts: HealthAssessmentFacts): ClusterHealth {
 }
 
 /**
- * Whether part of the cluster's state is unknown, so that the list of problems may be incomplete. Testing for
- * the state `unknown` is not enough, because `critical` takes precedence over it.
+ * Whether part of the cluster's state is unknown, so that the list of problems may be incomplete.
+ *
+ * This can also be true in the health state `critical`, which takes precedence over `unknown`.
  */
 export function isHealthPartlyUnknown({ state, problems }: ClusterHealth): boolean {
   return (
@@ -203,15 +211,15 @@ function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
   const isDrained = snapshot.ganeti?.queueDrained === true;
   const overdue = (repairs?.waits ?? []).filter((wait) => isRecoveryOverdue(wait, snapshot.nowMs));
   const forks = quorum ? listConfigForkProblems(snapshot, facts.me, listWorkingHolders(facts)) : [];
-  // After a split brain, a node that has yielded to the other master still has the ssconf of the losing side.
-  // The node flags in that ssconf are wrong, so no node problems are derived from them.
+  // Report no node problems if this host's ssconf cannot be trusted. After a split brain, a host on the
+  // losing side accepts the other master, but still has its old node flags.
   const areNodesKnown = quorum && !isMasterMissingFromCandidates(snapshot.ssconf);
 
   const all = [
     ...secondCopies,
     ...forks,
-    // If an unhealthy node has reported the same problem itself, use its version, which contains the error
-    // message.
+    // A host fault may be known both from Pacemaker and from the faulty node's own report. Prefer the node's
+    // report, which contains the error message.
     ...listHostFaultProblems(snapshot, facts.successors).map(
       (sick) => reasons.find((reason) => toProblemKey(reason) === toProblemKey(sick)) ?? sick,
     ),
@@ -253,8 +261,10 @@ function isBlocking(problem: Problem, caller: CommandAwaitingHealthyCluster): bo
 }
 
 /**
- * Returns a fingerprint of the cluster state on which the result of `gnt-ha check` depends. Any change of the
- * fingerprint invalidates the check's predictions of which instances would fail over.
+ * Returns a fingerprint of the cluster state on which `gnt-ha check` depends.
+ *
+ * The check predicts which instances would fail over. Its stored predictions are used only while this
+ * fingerprint stays the same.
  */
 export function fingerprintCluster(
   { snapshot, plan, placement, mayFail, lostMonitors }: Omit<HealthAssessmentFacts, 'checked'>,
@@ -279,7 +289,10 @@ export function fingerprintCluster(
   ]);
 }
 
-/** Adds the problem that the master is unreachable. The instances are then unknown, so the state is never `ok`. */
+/**
+ * Adds the problem "the master cannot be reached" to `health`. The state `ok` becomes `unknown`, because only
+ * the master knows the state of the instances.
+ */
 export function markMasterUnreachable(health: ClusterHealth, master: string): ClusterHealth {
   const text = `The master ${master} cannot be reached with ssh, so the instances are not known.`;
 
@@ -291,9 +304,13 @@ export function markMasterUnreachable(health: ClusterHealth, master: string): Cl
 }
 
 /**
- * Returns why the health is `unknown` although no problem was found: Corosync, Pacemaker, luxid, the
- * maintenance daemon or a node has not reported. No report is expected from Corosync on a remote node, nor
- * from luxid and the daemon on a node that is not the master.
+ * Checks whether any information is missing that is needed to call the cluster healthy. If so, returns a
+ * problem that says what is missing.
+ *
+ * Answers are expected from:
+ * - Pacemaker;
+ * - Corosync, unless this host is a remote node;
+ * - luxid, the maintenance daemon and the other nodes, if this host is the master.
  */
 function findDoubt(facts: HealthAssessmentFacts): Problem | undefined {
   const { snapshot, mayFail, isRemote, lostMonitors, instanceList, checked, caller } = facts;
@@ -382,7 +399,7 @@ function listDistrusted({ snapshot, distrusted }: HealthAssessmentFacts): readon
   }));
 }
 
-/** Returns the problems with fencing being off, and with fence devices that Pacemaker has stopped. */
+/** Returns a problem if fencing is wrongly on or off, and one if Pacemaker has stopped fence devices. */
 function listFencingProblems({ snapshot, brokenDevices }: HealthAssessmentFacts): readonly Problem[] {
   const { cluster, settings, ssconf } = snapshot;
   const off = findFencingModeMismatch(cluster.answer, settings.evidence, ssconf.clusterTags).map(
@@ -404,7 +421,10 @@ function listFencingProblems({ snapshot, brokenDevices }: HealthAssessmentFacts)
   return [...off, publicProblem(Reason.fenceDeviceStopped, text)];
 }
 
-/** Returns the problems with quorum and the master role. Lost quorum is reported alone, as it causes the rest. */
+/**
+ * Returns the problems with quorum and with the master role. If quorum is lost, only that is returned,
+ * because the other problems follow from it.
+ */
 function listRedundancyProblems(facts: HealthAssessmentFacts): readonly Problem[] {
   const { snapshot, plan, mastersAgree, roleHolders, successors } = facts;
   const { masterNode } = snapshot.ssconf;
@@ -436,14 +456,14 @@ function isActing(
   { plan, snapshot, repairs, lostMonitors }: HealthAssessmentFacts,
   problems: readonly Problem[],
 ): boolean {
-  // The resource agents make their planned changes during the monitor action, so work is also stuck if
-  // Pacemaker has cancelled a recurring monitor.
+  // A cancelled recurring monitor also stops progress, because the resource agents mark nodes offline or
+  // online during their monitor action.
   const isStuck = problems.some(createReasonCodeFilter('stalls')) || (lostMonitors ?? []).length > 0;
   if (isStuck) return false;
 
   const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isOcfAgentJobSource(source)) === true;
-  // A planned node change is not work in progress during `gnt-ha pause`, because the pause delays the fencing
-  // that the change waits for.
+  // During `gnt-ha pause`, a node that is about to be marked offline does not count as progress. It must be
+  // fenced first, and the pause delays the fencing.
   const isPaused = problems.some(({ code }) => code === Reason.paused);
   if (hasJob || (!isPaused && plan.nodes.some(isNodeStateChangePending))) return true;
 
@@ -456,8 +476,8 @@ function isActing(
 }
 
 /**
- * Whether the resource agents are about to change this node's state in Ganeti, for example to offline, or are
- * waiting for its fencing in order to do so.
+ * Whether the resource agents are about to change a node's state in Ganeti, for example to offline. This
+ * includes the time in which they wait for the node to be fenced.
  */
 export function isNodeStateChangePending(decision: MarkOfflineOrReadmitDecision): boolean {
   if (decision.kind === 'nothing') return decision.rule === 'job-pending';

@@ -1,5 +1,5 @@
-// Combines each instance's state, as the maintenance daemon last saw it, with the prediction of `gnt-ha
-// check` on whether it would be restarted after a failure of its node.
+// Determines the health of each instance: its state, and whether it would be restarted if its node failed.
+// The state comes from the maintenance daemon, and the prediction from `gnt-ha check`.
 
 import type { InstanceState } from '../../instances/facts.ts';
 import { isGuestAbsent, toInstanceStateForDisplay } from '../../instances/rules/health.ts';
@@ -27,10 +27,10 @@ export const ALL_FAILOVER_RISK_TEXTS = {
 export type NoFailoverReason = keyof typeof ALL_FAILOVER_RISK_TEXTS;
 
 /**
- * Whether an instance would come back after a failure of its node, and if not, why.
- * - `after-recover`: it would come back after `gnt-ha recover`, because ganeti-ha is in observe mode.
- * - `not-needed`: it is not running.
- * - `accepted`: it would stay down, and one of its tags accepts that.
+ * Whether an instance would be restarted after a failure of its node, and if not, why.
+ * - `after-recover`: only once an administrator runs `gnt-ha recover`, because ganeti-ha is in observe mode.
+ * - `not-needed`: the instance is not running.
+ * - `accepted`: the instance would stay down, and an administrator has accepted this risk with a tag.
  */
 export type FailoverProtectionStatus =
   | 'protected'
@@ -58,8 +58,8 @@ export interface InstanceHealth {
 /** The instances that the last repair pass of the maintenance daemon has seen. */
 export interface InstanceList {
   /**
-   * A hash of the facts on which the failover predictions depend (`fingerprintInstances`), used to detect
-   * outdated predictions.
+   * A hash of `fingerprintInstances`. When it changes, the failover predictions of the last `gnt-ha check`
+   * are outdated.
    */
   readonly basis: string;
   /** The instances, sorted by name. */
@@ -77,17 +77,18 @@ interface ListedInstance extends Omit<InstanceHealth, 'protection'> {
 /** The stored result of a complete `gnt-ha check` on the master. */
 export interface LastClusterCheckResult {
   /**
-   * The fingerprints of the cluster and of its instances at the time of the check. The failover predictions
-   * apply only while both still match.
+   * The fingerprints of the cluster and of its instances when `gnt-ha check` ran. If either has changed
+   * since, the predictions in `protections` are outdated.
    */
   readonly basis: { readonly cluster: string; readonly instances: string };
   /** When the check queried the nodes and the fence devices, as this host's uptime in milliseconds. */
   readonly askedMs: number;
-  /** The failed checks, as problems. Failures whose cause the cluster status already reports are left out. */
+  /** A problem for each failed check, unless `gnt-ha status` already reports the cause. */
   readonly problems: readonly Problem[];
   /**
-   * Whether no check has failed and every instance has a definite failover prediction. If not, repeating the
-   * check may give a different result even though the cluster's fingerprints are unchanged.
+   * Whether no check has failed, and the failover of every instance could be predicted.
+   *
+   * If false, `gnt-ha check` is worth repeating even if the cluster seems unchanged.
    */
   readonly isSettled: boolean;
   /**
@@ -107,8 +108,8 @@ export function isInstanceUnavailable({ state }: Pick<InstanceHealth, 'state'>):
 }
 
 /**
- * Whether an instance is down, or a repair is still starting it. Returns false while an administrator reboots
- * it.
+ * Whether an instance is down. This includes an instance that a repair is still starting, but not one that an
+ * administrator is rebooting.
  */
 export function isInstanceDown({ state, isAbsent, repair }: InstanceHealth): boolean {
   return state === 'down' || (isAbsent && repair === 'pending');
@@ -148,8 +149,10 @@ export function listInstanceHealth({
 }
 
 /**
- * Adds to each instance whether it would be restarted after a failure of its node. An instance is `protected`
- * only if `gnt-ha check` has said so, and the cluster has not changed since.
+ * Sets each instance's `protection`, which says whether it would be restarted after a failure of its node.
+ *
+ * The value `protected` can only come from the last `gnt-ha check`. That result is ignored if the cluster has
+ * changed since.
  */
 export function addFailoverProtectionStatus(
   { basis, instances }: InstanceList,
@@ -165,8 +168,8 @@ export function addFailoverProtectionStatus(
       ['stopped', 'user-down', 'down'].includes(state) || (state === 'busy' && health.isAbsent);
     if (isStopped) return { ...health, protection: 'not-needed' };
 
-    // A running Ganeti job blocks the failover of its instance only temporarily, so such an instance is shown
-    // as `not-checked` rather than as unprotected.
+    // An instance cannot fail over while a Ganeti job works on it. That is temporary, so show `not-checked`
+    // instead of `blocked`.
     const predicted = protections.get(instance) ?? risk ?? 'not-checked';
     const isBlockedByJob = state === 'busy' && predicted === 'blocked';
 

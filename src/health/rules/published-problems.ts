@@ -9,18 +9,19 @@ import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise } from '../../problems/remedy.ts';
 import { type ProblemFileContent, toProblemKey } from '../../state/problems.ts';
 
-/** Names the reporting node in a problem that has no node, because its text only says "this node". */
+/**
+ * Adds the name of the reporting node to a problem, unless the problem already names a node. Otherwise a
+ * reader could not tell what "this node" means in its text.
+ */
 export function labelProblemWithReportingNode(problem: Problem, node: string): Problem {
   if (problem.node !== undefined) return problem;
 
-  // Problems with an equal `cause` are merged for display, so the same text from several nodes is shown only
-  // once.
+  // `cause` holds the text without the node name. If several nodes report the same text, their problems then
+  // have the same `cause`, and are shown as one.
   return { ...problem, node, text: `${node}: ${problem.text}`, cause: `own: ${problem.text}` };
 }
 
-/**
- * The problem reports stored on this host, and the cluster state needed to tell which of them still apply.
- */
+/** The problems that resource agents have reported, and the cluster state that shows which still apply. */
 export interface AgentProblemReportFacts {
   readonly snapshot: NodesSnapshot;
   /** Ganeti's name of this host. */
@@ -30,8 +31,9 @@ export interface AgentProblemReportFacts {
 }
 
 /**
- * How long a failed action of a resource agent, such as a start, is shown as a problem. The limit applies
- * only while Pacemaker and Ganeti agree on the master.
+ * How long a failed action of a resource agent, such as a start, is shown as a problem.
+ *
+ * It is shown for longer while Pacemaker and Ganeti do not agree on which node is the master.
  */
 const FAILED_ACTION_MS = 180_000;
 
@@ -48,7 +50,10 @@ function listMonitored({ cluster, ssconf }: NodesSnapshot): readonly string[] {
     .filter((node) => !ssconf.offlineNodes.includes(node));
 }
 
-/** Returns the problems published by this host's agents and, on the master, by those of the monitored nodes. */
+/**
+ * Returns the problems that this host's resource agents have reported. On the master, the list includes the
+ * problems polled from the other nodes.
+ */
 export function listProblemsReportedByAgents(facts: AgentProblemReportFacts): readonly Problem[] {
   const { snapshot, me, publications, mastersAgree } = facts;
   const monitored = new Set(snapshot.onMaster ? listMonitored(snapshot).map((node) => `node-${node}`) : []);
@@ -75,8 +80,10 @@ export function listProblemsReportedByAgents(facts: AgentProblemReportFacts): re
 }
 
 /**
- * Rewords the problem "the monitor is not running" to name Pacemaker's standby as its cause, if the node is
- * in standby. The maintenance daemon, which reports the problem, does not know about the standby.
+ * Rewords the problem "the monitor is not running" if its node is in Pacemaker's standby. The new text names
+ * the standby as the cause.
+ *
+ * The maintenance daemon writes the original text, and does not know about the standby.
  */
 function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
   const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
@@ -86,7 +93,10 @@ function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
   return { ...problem, text, cause: 'standby', remedy: advise('To end the standby, run', 'gnt-ha resume') };
 }
 
-/** Returns the monitored nodes from which the master has no recent report. On other nodes the list is empty. */
+/**
+ * Returns the nodes that should report their problems to the master, but have not done so recently. The list
+ * is empty unless this host is the master.
+ */
 export function listNodesWithoutHealthReport({
   snapshot,
   publications,
@@ -98,8 +108,8 @@ export function listNodesWithoutHealthReport({
 }
 
 /**
- * The problem codes that can be mere consequences of another problem, each with the codes of its possible
- * causes.
+ * Maps a problem code to the codes of problems that can cause it. For example, lost quorum explains why the
+ * maintenance daemon is not running.
  */
 const CAUSES: Readonly<Partial<Record<ReasonCode, readonly ReasonCode[]>>> = {
   [Reason.monitorNotRunning]: [Reason.noQuorum, Reason.nodeInMaintenance],
@@ -114,10 +124,9 @@ function isConsequenceOf(problem: Problem, cause: Problem): boolean {
 }
 
 /**
- * Removes duplicate problems, and those that are only consequences of another one.
+ * Removes duplicate problems, and those that merely result from another problem in the list.
  *
- * @param overdue The instances that have waited too long for their repair. Their problems stay, whatever the
- *   cause.
+ * @param overdue The instances whose repair is overdue. Their problems are kept even if the cause is listed.
  */
 export function dropRedundantProblems(
   problems: readonly Problem[],

@@ -13,10 +13,11 @@ const TIMEOUT_MS = 10_000;
 export async function storeFenceDeviceBan(env: Env, record: FenceDeviceBan): Promise<Attempt> {
   const id = escapeXml(formatFenceDeviceBanId(record));
 
-  // The constraint uses `rsc-pattern`, because a reference by `rsc` would prevent the deletion of the device.
-  // For a faulty watchdog (`no-reset`), the pattern matches nothing and the constraint only records the
-  // fault: banning the resource `watchdog` would make Pacemaker rely on the watchdogs of all nodes.
-  // `markWatchdogUnarmed` keeps ganeti-ha from relying on such a watchdog.
+  // Use `rsc-pattern`, because a reference by `rsc` would prevent the deletion of the device.
+  //
+  // A faulty watchdog (`no-reset`) gets a pattern that matches nothing, so the constraint only records the
+  // fault. Really banning the resource `watchdog` would make Pacemaker rely on the watchdogs of all nodes.
+  // Instead, `markWatchdogUnarmed` keeps ganeti-ha from relying on the faulty one.
   const pattern = record.fault === 'no-reset' ? '^$' : `^${record.device.replaceAll('.', '[.]')}$`;
   const everywhere = `<expression id="expression-${id}" attribute="#uname" operation="defined"/>`;
   const rule = `<rule id="rule-${id}" score="-INFINITY">${everywhere}</rule>`;

@@ -42,8 +42,8 @@ export async function deleteProperties(
  * Raises `admin_epoch`, so that this partition's CIB replaces the CIB of any node that rejoins. Pacemaker
  * compares `admin_epoch` first, and never changes it by itself.
  *
- * @param ring Corosync's ring sequence number, which is the minimum for the new epoch. Each later partition
- *   with quorum has a higher number, so its CIB wins even if that partition never saw this change.
+ * The new epoch is at least `ring`, Corosync's ring sequence number. A later partition with quorum has a
+ * higher ring number. When it raises the epoch too, its CIB wins, even if it never saw this change.
  */
 export async function raiseAdminEpoch(
   env: Env,
