@@ -7,7 +7,7 @@ import { readCibFingerprint, readCorosyncRingFingerprint } from '../pacemaker/me
 import { readDevicesFromProcDrbd, saveConnectionHistories } from './devices.ts';
 
 /**
- * How often the monitor runs `syncAheadRecords` even if nothing seems to have changed.
+ * How often the monitor runs `syncNewerDataRecordsToCib` even if nothing seems to have changed.
  *
  * The monitor cannot detect every change:
  * - A `gnt-ha pause` expires without changing a file.
@@ -16,7 +16,7 @@ import { readDevicesFromProcDrbd, saveConnectionHistories } from './devices.ts';
 const REPEAT_MS = 120_000;
 
 /**
- * Runs `syncAheadRecords` if a DRBD device, the CIB or the Corosync membership has changed.
+ * Runs `syncNewerDataRecordsToCib` if a DRBD device, the CIB or the Corosync membership has changed.
  *
  * Errors are only logged, because the next monitor operation tries again.
  */

@@ -29,7 +29,7 @@ export async function runGanetiDrbdSubcommand(env: Env, task: string): Promise<A
 export const FENCE_PEER_RETRY_MS = 1_000;
 
 /**
- * Repeats `syncAheadRecords` until at least one pending fence-peer call is answered.
+ * Repeats `syncNewerDataRecordsToCib` until at least one pending fence-peer call is answered.
  *
  * Waiting for all calls would block the handler script that started this process. That script can reply to
  * DRBD only after this process exits.

@@ -86,7 +86,7 @@ interface DrbdSnapshot extends DrbdNodeFacts {
 }
 
 /**
- * How much work `syncAheadRecords` does.
+ * How much work `syncNewerDataRecordsToCib` does.
  * - `handler`: only update the newer-data records and answer fence-peer calls, because guests are waiting.
  * - `all`: also run `syncGuard`, which installs or removes the fence-peer handler.
  */
@@ -325,7 +325,7 @@ async function storeRecords(
 /**
  * Saves in the local state file which newer-data records are in the CIB, and which are still missing.
  *
- * A later `syncAheadRecords` can then store the missing records, even if their DRBD devices are gone.
+ * A later `syncNewerDataRecordsToCib` can then store the missing records, even if their DRBD devices are gone.
  */
 function saveOutcomeLocally(
   env: Env,

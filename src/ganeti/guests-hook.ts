@@ -60,7 +60,7 @@ type GuestsQuestion = Extract<
 /**
  * The hook requests that change something on a node.
  *
- * Send them with `sendGuestsHookChangeRequest`, which checks that ganeti-ha is allowed to make the change.
+ * Send them with `requestGuestOrDrbdChangeOnNode`, which checks that ganeti-ha is allowed to make the change.
  */
 export type MutatingGuestsHookRequest = Exclude<GuestsHookRequest, GuestsQuestion>;
 

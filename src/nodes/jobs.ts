@@ -118,7 +118,7 @@ async function findRejectingFilter(
 /**
  * Cancels a previous master's ganeti-ha jobs that would mark a rejoined node offline, or power it off.
  *
- * `checkPendingJobs` misses these jobs, because they are not in this host's event log. Throws LuxiError.
+ * `checkSubmittedNodeJobs` misses these jobs, because they are not in this host's event log. Throws LuxiError.
  */
 export async function cancelJobsOfOldMaster(
   pass: JobFollower,

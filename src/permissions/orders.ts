@@ -9,7 +9,7 @@ import { declareAlwaysAllowed } from './guard.ts';
  * The changes that our hook on a node makes at the master's request.
  *
  * The node checks no permissions, because it may have no Pacemaker to ask. The master has already checked
- * them in `sendGuestsHookChangeRequest`.
+ * them in `requestGuestOrDrbdChangeOnNode`.
  */
 export const actionsOrderedByMaster = declareAlwaysAllowed('obey-master', {
   closeConnections: closeNodedConnections,

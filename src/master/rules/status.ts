@@ -284,7 +284,7 @@ function checkLuxid(
     (majority === undefined ? undefined : { by: ['the vote of most nodes'], master: majority });
   if (against === undefined) return CONFIRMED;
 
-  // If the rival master's ConfD has answered, `checkPeerAgreement` has already compared the serials. The
+  // If the rival master's ConfD has answered, `checkPeersAgreeOnMaster` has already compared the serials. The
   // rival's configuration was not newer, so this node stays master.
   const hasRivalAnswered = agreement.contradicting.includes(against.master);
   const isRivalClaimingRole = findMasterNamedByNoded(allNodes, against.master) === against.master;

@@ -170,7 +170,7 @@ function examinePauses({
   return { pause: text, 'timed-pause': pauses.some(({ untilMs }) => untilMs !== undefined) && text };
 }
 
-/** Converts the drain flag of Ganeti's job queue for `withConditions`. Pass undefined if it is not known. */
+/** Converts the drain flag of Ganeti's job queue for `addForbiddingConditions`. Pass undefined if it is not known. */
 export function toQueueDrainedCondition(
   isDrained: boolean | undefined,
 ): ForbiddingConditionResults<'queue-drained'> {

@@ -474,7 +474,7 @@ export function attributeActionToFailedNodes<Given extends PermissionContext<nev
   return { ...situation, causes };
 }
 
-/** Calls `withFailedNodesAsCause` with all fenced nodes, for an action that concerns no particular node. */
+/** Calls `attributeActionToFailedNodes` with all fenced nodes, for an action that concerns no particular node. */
 export function attributeActionToFencedNodes<Given extends PermissionContext<never>>(
   situation: Given,
 ): Given {

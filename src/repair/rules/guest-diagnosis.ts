@@ -183,7 +183,7 @@ function checkPrimaryCopy(diagnosis: InstanceDiagnosis, instance: RepairInstance
   if (dependsOnPeer) return checkBadPrimaryCopy(diagnosis, instance, badCopy);
 
   // Do not use the outdated DRBD copy while the mirror might still be reconnected, even if the administrator
-  // allows it. Reconnecting would save the peer's newer writes (see `decideMirrorJob`).
+  // allows it. Reconnecting would save the peer's newer writes (see `chooseJobToReconnectMirror`).
   const isSplitBrain =
     badCopy.kind === 'outdated' && findUnusableDrbdCopy(observed, secondary)?.kind === 'outdated';
   const mayReconnect = !isSplitBrain && observed.apart !== undefined;

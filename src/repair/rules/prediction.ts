@@ -220,7 +220,7 @@ export function createFailoverRiskLookup(
 /**
  * Returns why the instance's DRBD secondary could not take over.
  *
- * Do not pass the result of `assumeNodeFailure`, which treats unfinished jobs as successful. It would hide a
+ * Do not pass the result of `simulateNodeFailureInRepairFacts`, which treats unfinished jobs as successful. It would hide a
  * new mirror that is still being copied.
  */
 function findSecondaryRisk(
