@@ -65,7 +65,7 @@ export async function balanceCluster(
 
   const runs = await Promise.all(
     plan.runs.map(async ({ group, args }) => {
-      const outcome = await runHbal(env, input.facts.situation, args, HBAL_TIMEOUT_MS);
+      const outcome = await runHbal(env, input.facts.permissionContext, args, HBAL_TIMEOUT_MS);
       return { group, outcome };
     }),
   );

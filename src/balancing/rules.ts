@@ -98,11 +98,11 @@ export const BALANCING_NOT_ALLOWED_TEXT = 'repairs are paused, switched off or n
  * contain no user-supplied text except names and numbers.
  */
 function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string | undefined {
-  const { nowMs, situation } = facts;
+  const { nowMs, permissionContext } = facts;
 
   // Return a fixed text, because the status page needs no login. The detailed reason may contain the note
   // that an administrator gave to `gnt-ha pause`.
-  if (!isAllowed(situation, 'balance')) return BALANCING_NOT_ALLOWED_TEXT;
+  if (!isAllowed(permissionContext, 'balance')) return BALANCING_NOT_ALLOWED_TEXT;
 
   const work = findWorkInProgress(facts, plan);
   if (work !== undefined) return work;

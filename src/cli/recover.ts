@@ -159,10 +159,10 @@ async function confirmNonGanetiNode(
   { dryRun, yes, ...io }: DryRunAndYesFlags & CommandIo,
 ): Promise<number | Attempt> {
   const { answer } = snapshot.cluster;
-  const situation = permissionContextFromSnapshot(snapshot, 'person');
+  const permissionContext = permissionContextFromSnapshot(snapshot, 'person');
   const isGone =
     answer.kind === 'ok' &&
-    isAllowed(situation, 'confirm-off') &&
+    isAllowed(permissionContext, 'confirm-off') &&
     answer.value.nodes.some((node) => node.name === name && !node.online && !node.pending);
   if (!isGone) return failure(`${name} is up, or this node has no quorum. ${NOTHING_CHANGED_MESSAGE}`);
   if (dryRun) return printErrorAndReturnExitCode(io, NOTHING_CHANGED_MESSAGE, 0);
@@ -174,7 +174,7 @@ async function confirmNonGanetiNode(
     return isConfirmed ? await recover(env, [name], { yes: true }, io) : USER_DID_NOT_CONFIRM_FAILURE;
   }
 
-  const confirmed = await confirmNodeIsOff(env, situation, name);
+  const confirmed = await confirmNodeIsOff(env, permissionContext, name);
   if (confirmed.kind === 'done') io.print(`${name} now counts as fenced.\n`);
   return confirmed;
 }

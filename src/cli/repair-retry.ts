@@ -25,7 +25,7 @@ export async function forgetFailedRepairs(
   const refuse = (why: string): Attempt =>
     failure(formatWithRemedy(`Nothing was done: ${why}`, advise('See', 'gnt-ha status --all')));
 
-  const refusal = findPermissionRefusal(facts.situation, 'start-instance');
+  const refusal = findPermissionRefusal(facts.permissionContext, 'start-instance');
   if (refusal !== undefined) return refuse(refusal.text);
   const held = plan.instances.find(({ policy }) => policy.kind === 'suspended' || policy.kind === 'unclear');
   if (held !== undefined) return refuse(`a tag forbids repairs of ${held.instance}`);

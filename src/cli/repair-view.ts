@@ -65,7 +65,7 @@ export function toRepairPlanView(plan: RepairPlan, facts: RepairFacts): RepairPl
     plan.instances.filter((entry) => entry.state === state).length + (state === 'healthy' ? plan.healthy : 0);
 
   return {
-    stopped: findPermissionRefusal(facts.situation, 'move-instance')?.text ?? null,
+    stopped: findPermissionRefusal(facts.permissionContext, 'move-instance')?.text ?? null,
     counts: Object.fromEntries(REPAIR_HEALTH_STATES.map((state) => [state, count(state)])),
     instances: plan.instances
       .filter(({ state, action }) => state !== 'healthy' || action.kind !== 'none')
@@ -80,7 +80,7 @@ export function toRepairPlanView(plan: RepairPlan, facts: RepairFacts): RepairPl
 /** Prepares the plan for one instance for display. */
 export function toInstanceRepairView(
   plan: InstanceRepairPlan,
-  { jobs, nodes, situation }: RepairFacts,
+  { jobs, nodes, permissionContext }: RepairFacts,
 ): InstanceView {
   const { instance, state, policy } = plan;
   const { observed, tags } = plan.subject;
@@ -94,7 +94,7 @@ export function toInstanceRepairView(
     remedy:
       state === 'healthy'
         ? null
-        : adviseOnUnhealthyInstance(plan, nodes, findPermissionRefusal(situation, 'start-instance')),
+        : adviseOnUnhealthyInstance(plan, nodes, findPermissionRefusal(permissionContext, 'start-instance')),
     observed: toInstanceStateForDisplay(observed.state),
     mirror: observed.mirror,
     policy,

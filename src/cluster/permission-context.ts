@@ -36,14 +36,14 @@ export async function observePermissionContext(
     askForNewerMaster(env),
   ]);
 
-  const situation = buildPermissionContext(purpose, {
+  const permissionContext = buildPermissionContext(purpose, {
     clusterTags: readClusterTags(env.files),
     nowMs: env.clock.now(),
     observedMs,
     cluster: answer === undefined ? 'no-pacemaker' : { answer },
     overrides,
   });
-  return addForbiddingConditions(situation, { ...master, ...checkIfJobQueueIsDrained(env) });
+  return addForbiddingConditions(permissionContext, { ...master, ...checkIfJobQueueIsDrained(env) });
 }
 
 /** Checks whether Ganeti's job queue is drained, by looking for the drain file as luxid does. */

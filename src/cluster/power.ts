@@ -32,7 +32,7 @@ export async function fenceNodeIfPermitted(
 
   // Read the cluster tags again, because the caller's ssconf may be hours old in a long `gnt-ha rehearse`.
   const clusterTags = readClusterTags(env.files);
-  const situation = buildPermissionContext(purpose, {
+  const permissionContext = buildPermissionContext(purpose, {
     clusterTags,
     cluster,
     overrides,
@@ -40,5 +40,5 @@ export async function fenceNodeIfPermitted(
     observedMs: cluster.observedMs,
   });
 
-  return await cutPower(env, situation, 'fence', toFencingTarget(node, { cluster, votes, resting }));
+  return await cutPower(env, permissionContext, 'fence', toFencingTarget(node, { cluster, votes, resting }));
 }

@@ -111,7 +111,9 @@ export async function disconnectFencedPeers(env: Env, addresses: readonly string
   const staleMinors = stale.map(({ minor }) => minor);
   saveConnectionHistories(env, queried.value, staleMinors);
 
-  const situation = readPermissionContextFromTags(env);
+  const permissionContext = readPermissionContextFromTags(env);
   const links = stale.map(({ link }) => link).filter((link) => link !== undefined);
-  await mapWithConcurrencyLimit(links, MAX_PARALLEL_DEVICES, (link) => disconnectPeer(env, situation, link));
+  await mapWithConcurrencyLimit(links, MAX_PARALLEL_DEVICES, (link) =>
+    disconnectPeer(env, permissionContext, link),
+  );
 }

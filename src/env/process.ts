@@ -115,7 +115,7 @@ function isTrustedFolder({ files, host }: Env, folder: string): boolean {
   return stat.kind === 'directory' && [0, host.uid].includes(stat.uid) && (stat.mode & 0o022) === 0;
 }
 
-/** How long to wait for a datagram from a fenced host. A running host answers within a few milliseconds. */
+/** The timeout of a UDP query to a fenced host. If the host runs after all, it answers within milliseconds. */
 const FENCED_HOST_TIMEOUT_MS = 200;
 
 /**

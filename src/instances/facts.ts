@@ -184,8 +184,8 @@ export interface ObservedInstance extends ObservedMirror {
   /** The nodes that did not answer, and on which the instance may have a process. */
   readonly unseenOn: readonly string[];
   /**
-   * Whether an unreachable node other than the primary would block a failover, because the guest might run
-   * there. An example is the target of a failed migration.
+   * Whether the guest might be running on an unreachable node other than its primary, such as the target of a
+   * failed migration. A failover would have to wait for that node.
    */
   readonly mayRunOnSilentNode?: true;
 }

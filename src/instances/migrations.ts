@@ -19,14 +19,14 @@ import { describeInstanceState } from './rules/health.ts';
 export async function abortMigrationsToDeadNodes(
   { instances, answers, access }: InstancesSnapshot,
   selected: readonly { readonly name: string }[],
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
 ): Promise<readonly InstanceEvent[]> {
   if (access === undefined) return [];
 
   const deadNodes = [...access.config.nodes.values()].filter(
     ({ name }) => answers.get(name)?.kind === 'dead',
   );
-  if (deadNodes.length === 0 || !isAllowed(situation, 'end-guest')) return [];
+  if (deadNodes.length === 0 || !isAllowed(permissionContext, 'end-guest')) return [];
   const addresses = deadNodes.map(({ secondaryIp }) => secondaryIp);
 
   const pending = selected.map(async ({ name: instance }): Promise<InstanceEvent | undefined> => {
@@ -40,7 +40,11 @@ export async function abortMigrationsToDeadNodes(
     if (node === undefined || port === undefined) return undefined;
 
     const request = { kind: 'close-transfers', addresses, port } as const;
-    const result = await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), situation, request);
+    const result = await requestGuestOrDrbdChangeOnNode(
+      toNodedEndpoint(access, node),
+      permissionContext,
+      request,
+    );
     const closed = result.kind === 'ok' ? result.value : result;
     if (closed.kind === 'failed') {
       const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
@@ -63,15 +67,15 @@ export async function abortMigrationsToDeadNodes(
  */
 export async function resumeGuestsPausedByMigration(
   { instances, access }: InstancesSnapshot,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
 ): Promise<readonly InstanceEvent[]> {
-  if (access === undefined || !isAllowed(situation, 'wake-guest')) return [];
+  if (access === undefined || !isAllowed(permissionContext, 'wake-guest')) return [];
 
   const pending = [...instances].map(async ([instance, { state }]): Promise<InstanceEvent | undefined> => {
     const node = state.kind === 'paused' ? access.config.nodes.get(state.frozenOn ?? '') : undefined;
     if (node === undefined || node.offline) return undefined;
 
-    const result = await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), situation, {
+    const result = await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), permissionContext, {
       kind: 'wake-guest',
       instance,
     });
@@ -97,7 +101,7 @@ export async function resumeGuestsPausedByMigration(
  */
 export async function killLeftoverProcesses(
   access: NodeQueryContext,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   instance: string,
   guests: readonly Guest[],
   { adopt, kill }: MigrationCleanupPlan,
@@ -107,14 +111,14 @@ export async function killLeftoverProcesses(
 
   const source = guests.find(({ activity, hasRuntime }) => activity === 'sent' && hasRuntime === true);
   if (adopt !== undefined && source !== undefined) {
-    const copied = await copyRuntime(access, situation, instance, source.node, adopt);
+    const copied = await copyRuntime(access, permissionContext, instance, source.node, adopt);
     // Kill the source even if the runtime file was not copied. The guest runs on the target without that
     // file, whereas a surviving source process could be resumed with stale memory.
     if (copied.kind === 'failed') warn(`${adopt} did not get its runtime file: ${copied.message}`);
   }
 
   for (const node of kill) {
-    const killed = await killGuest(access, situation, 'end-guest', instance, node);
+    const killed = await killGuest(access, permissionContext, 'end-guest', instance, node);
     if (killed.kind === 'failed') {
       warn(`its leftover process on ${node} was not ended: ${killed.message}`);
       return { events, isDone: false };
@@ -132,7 +136,7 @@ const NOT_CONFIGURED = failure('config.data does not have the instance or the no
 
 async function copyRuntime(
   access: NodeQueryContext,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   name: string,
   from: string,
   to: string,
@@ -146,7 +150,7 @@ async function copyRuntime(
   return await completeMigration(
     toNodedEndpoint(access, source),
     toNodedEndpoint(access, target),
-    situation,
+    permissionContext,
     instance,
   );
 }
@@ -154,7 +158,7 @@ async function copyRuntime(
 /** Kills the process of an instance on one node, even if that node is offline. */
 export async function killGuest(
   access: NodeQueryContext,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   action: 'end-guest' | 'end-second-copy',
   name: string,
   nodeName: string,
@@ -163,5 +167,5 @@ export async function killGuest(
   const node = access.config.nodes.get(nodeName);
   if (instance === undefined || node === undefined) return NOT_CONFIGURED;
 
-  return await killGuestProcess(toNodedEndpoint(access, node), situation, action, instance);
+  return await killGuestProcess(toNodedEndpoint(access, node), permissionContext, action, instance);
 }

@@ -32,7 +32,7 @@ import type { InstancesSnapshot } from './observe.ts';
  */
 export async function giveUpUnreplicatedWrites(
   { access, records }: InstancesSnapshot,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   instance: string,
   { node, sinceMs }: UnusableDrbdCopy,
   aheadNode: string,
@@ -40,7 +40,7 @@ export async function giveUpUnreplicatedWrites(
   const target = access?.config.nodes.get(node);
   if (access === undefined || target === undefined) return failure(`config.data does not have ${node}`);
 
-  const refusal = findPermissionRefusal(situation, 'choose-copy');
+  const refusal = findPermissionRefusal(permissionContext, 'choose-copy');
   if (refusal !== undefined) return failure(refusal.text);
 
   const { env } = access;
@@ -62,7 +62,11 @@ export async function giveUpUnreplicatedWrites(
   }
 
   const request = { kind: 'accept-outdated', copies: toDrbdMetadataLocations(disks) } as const;
-  const result = await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, target), situation, request);
+  const result = await requestGuestOrDrbdChangeOnNode(
+    toNodedEndpoint(access, target),
+    permissionContext,
+    request,
+  );
   if (result.kind === 'failed') return result;
 
   return result.value.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
@@ -116,7 +120,7 @@ export async function pruneRecordsAndStoreExemptVolumes(
  */
 export async function markSupersededDrbdCopiesOutdated(
   { access, answers, records }: InstancesSnapshot,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
 ): Promise<void> {
   if (access === undefined || records?.siteHelper === undefined) return;
 
@@ -136,6 +140,6 @@ export async function markSupersededDrbdCopiesOutdated(
     if (replaced.length === 0) continue;
 
     const request = { kind: 'mark-outdated', copies: toDrbdMetadataLocations(replaced) } as const;
-    await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), situation, request);
+    await requestGuestOrDrbdChangeOnNode(toNodedEndpoint(access, node), permissionContext, request);
   }
 }

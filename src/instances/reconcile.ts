@@ -43,7 +43,7 @@ import {
 export interface ReconcileRequest extends Omit<ObserveInstancesRequest, 'reachability'> {
   /** The instances to reconcile. */
   readonly instances: readonly ConfiguredInstance[];
-  readonly situation: PermissionContext;
+  readonly permissionContext: PermissionContext;
   /** The names of the instances that may be repaired, because no tag suspends their repairs. */
   readonly repairable: ReadonlySet<string>;
   /** Receives each event immediately, so that none is lost if luxid fails later. */
@@ -74,15 +74,15 @@ export async function reconcileInstances(
   snapshot: InstancesSnapshot,
   request: ReconcileRequest,
 ): Promise<boolean> {
-  const { env, situation } = request;
+  const { env, permissionContext } = request;
 
-  const woken = await resumeGuestsPausedByMigration(snapshot, situation);
+  const woken = await resumeGuestsPausedByMigration(snapshot, permissionContext);
   request.log(woken);
   const hasDoubtfulJobs = await markDeadJobsAsFailed(
     call,
     snapshot.jobs,
     env,
-    attributeActionToFencedNodes(situation),
+    attributeActionToFencedNodes(permissionContext),
   );
   const needsFollowUp = hasDoubtfulJobs || woken.length > 0;
 
@@ -90,7 +90,7 @@ export async function reconcileInstances(
   const endedTransfers = await abortMigrationsToDeadNodes(
     snapshot,
     repairable,
-    attributeActionToFencedNodes(situation),
+    attributeActionToFencedNodes(permissionContext),
   );
   request.log(endedTransfers);
 
@@ -98,7 +98,8 @@ export async function reconcileInstances(
   const jobs = [...mirrorJobs, ...planShutdownRecords(snapshot, request)];
   const interrupted = repairable.filter(
     (instance) =>
-      findCleanupPlan(snapshot, instance.name) && isAllowed(situationFor(instance, request), 'end-guest'),
+      findCleanupPlan(snapshot, instance.name) &&
+      isAllowed(permissionContextFor(instance, request), 'end-guest'),
   );
   if (jobs.length + interrupted.length === 0) return needsFollowUp;
 
@@ -116,11 +117,11 @@ export async function reconcileInstances(
   return jobs.some(({ kind, instance }) => findDelayMs(kind, instance) < SOON_MS);
 }
 
-function situationFor(
+function permissionContextFor(
   { primary, secondaries }: ConfiguredInstance,
-  { situation }: ReconcileRequest,
+  { permissionContext }: ReconcileRequest,
 ): PermissionContext {
-  return attributeActionToFailedNodes(situation, primary, ...secondaries);
+  return attributeActionToFailedNodes(permissionContext, primary, ...secondaries);
 }
 
 /**
@@ -175,7 +176,7 @@ async function planMirrorJobs(
     const { name, primary } = instance;
     const observed = instances.get(name);
     const mayAct =
-      request.repairable.has(name) && isAllowed(situationFor(instance, request), 'connect-mirror');
+      request.repairable.has(name) && isAllowed(permissionContextFor(instance, request), 'connect-mirror');
     if (observed === undefined || !mayAct) continue;
 
     const kind = chooseJobToReconnectMirror({
@@ -200,9 +201,9 @@ async function planMirrorJobs(
  */
 function planShutdownRecords(
   snapshot: InstancesSnapshot,
-  { instances, situation }: ReconcileRequest,
+  { instances, permissionContext }: ReconcileRequest,
 ): readonly ReconcileJob[] {
-  if (!isAllowed(situation, 'housekeeping')) return [];
+  if (!isAllowed(permissionContext, 'housekeeping')) return [];
 
   const shutDownFromInside = instances.filter(({ name }) => {
     const state = snapshot.instances.get(name)?.state;
@@ -278,8 +279,14 @@ async function settleMigrations(
     if (plan === undefined || !isConfirmed) return;
 
     const guests = second.instances.get(instance.name)?.guests ?? [];
-    const situation = situationFor(instance, request);
-    const { events, isDone } = await killLeftoverProcesses(access, situation, instance.name, guests, plan);
+    const permissionContext = permissionContextFor(instance, request);
+    const { events, isDone } = await killLeftoverProcesses(
+      access,
+      permissionContext,
+      instance.name,
+      guests,
+      plan,
+    );
     request.log(events);
     if (!isDone) return;
 
@@ -302,7 +309,7 @@ async function submitAndLog(
   const { env, log } = request;
   const nowMs = env.clock.now();
   const guardedJobs = jobs.map((job) => ({
-    situation: situationFor(job.instance, request),
+    permissionContext: permissionContextFor(job.instance, request),
     ops: [buildOpcode(job, nowMs)],
   }));
   const submissions = await submitJobs(call, env, guardedJobs);

@@ -54,8 +54,11 @@ export async function discardForkedConfiguration({
     return DONE;
   }
 
-  const situation = readPermissionContextFromTags(env, 'person');
-  const givenUp = await setOwnGanetiConfigAside(env, situation, { master, certificates: certificates.value });
+  const permissionContext = readPermissionContextFromTags(env, 'person');
+  const givenUp = await setOwnGanetiConfigAside(env, permissionContext, {
+    master,
+    certificates: certificates.value,
+  });
   if (givenUp.kind === 'failed') {
     return failure(
       `${node} still rejects the master: ${givenUp.message}. Fix that, and run this command again.`,

@@ -59,8 +59,8 @@ async function tryMove(
   const status = result.value;
   if (status === undefined || !status.snapshot.onMaster) return refuse('This node is no longer the master');
 
-  const situation = { ...status.plan.situation, purpose: 'person' } as const;
-  const refusal = findPermissionRefusal(situation, 'move-master-role');
+  const permissionContext = { ...status.plan.permissionContext, purpose: 'person' } as const;
+  const refusal = findPermissionRefusal(permissionContext, 'move-master-role');
   if (refusal?.kind === 'observe-only') return refuse(MASTER_MOVE_REFUSED_MESSAGE);
   if (refusal !== undefined) {
     return refuse(
@@ -93,7 +93,7 @@ async function tryMove(
   }
 
   const step = { kind: 'switchover', to, text: `${operator} moves the master role to ${to}` } as const;
-  const requested = await requestSwitchover(env, situation, step, switchover, 'switchover');
+  const requested = await requestSwitchover(env, permissionContext, step, switchover, 'switchover');
   if (requested.kind === 'failed') return refuse(requested.message);
 
   io.print(`waiting: the master role moves to ${to}\n`);

@@ -45,12 +45,12 @@ export async function moveInstances(
 ): Promise<ReadonlyMap<string, Attempt>> {
   const { env, io, node } = session;
   const why = buildMaintenanceJobReason(session, node);
-  const situation = await observeMaintenancePermissions(session);
+  const permissionContext = await observeMaintenancePermissions(session);
   const running = new Map<number, InstanceMove>();
   const attempts = new Map<string, Attempt>();
 
   for (const move of moves) {
-    const answer = await submitJob(call, env, situation, buildJob(move, session, why));
+    const answer = await submitJob(call, env, permissionContext, buildJob(move, session, why));
     if (answer.kind === 'submitted') {
       running.set(answer.job, move);
       if (move.text !== '') io.print(`${move.instance} ${move.text} (job ${answer.job})\n`);

@@ -149,8 +149,16 @@ async function submitAndWait(
   const eventLog = openEventLog(env, 'readmit');
 
   const answer = await withNodePassLock(env, LOCK_WAIT_MS, async () => {
-    const situation = await observePermissionContext(env, 'person');
-    const submitter = { env, ssconf, call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
+    const permissionContext = await observePermissionContext(env, 'person');
+    const submitter = {
+      env,
+      ssconf,
+      call,
+      permissionContext,
+      eventLog,
+      source: 'gnt-ha',
+      nowMs: env.clock.now(),
+    };
     return await submitSetOnlineJob(submitter, entry, `requested by ${operator}`);
   });
   if (answer?.kind !== 'submitted') {

@@ -266,7 +266,7 @@ export async function exemptNodesFromMarkOfflineLimit(
     );
   }
 
-  if (plan.situation.conditions.some(({ kind }) => kind === 'pause')) {
+  if (plan.permissionContext.conditions.some(({ kind }) => kind === 'pause')) {
     const remedy = advise('To end it', 'gnt-ha resume');
     io.warn(`${formatWithRemedy('No node is marked offline during a pause', remedy)}\n`);
   }
@@ -396,11 +396,11 @@ async function confirmNodes(
 
   // The search for signs of life may have taken minutes, so the quorum is observed again.
   const current = await observeClusterForCli(env, ssconf.nodeList);
-  const situation = permissionContextFromSnapshot({ ...status.snapshot, cluster: current }, 'person');
+  const permissionContext = permissionContextFromSnapshot({ ...status.snapshot, cluster: current }, 'person');
 
   for (const node of due) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
-    const confirmed = await confirmNodeIsOff(env, situation, name);
+    const confirmed = await confirmNodeIsOff(env, permissionContext, name);
     if (confirmed.kind === 'failed') return confirmed;
     io.print(`${node} now counts as fenced.\n`);
 

@@ -73,8 +73,8 @@ function purposeOf({ isShutdown, isRehearsal }: MaintenanceContext): ActionIniti
 export async function observeMaintenancePermissions(
   maintenance: MaintenanceContext,
 ): Promise<PermissionContext> {
-  const situation = await observePermissionContext(maintenance.env, purposeOf(maintenance));
-  return addPermissionException(situation, 'reboot', maintenance.isShutdown === true);
+  const permissionContext = await observePermissionContext(maintenance.env, purposeOf(maintenance));
+  return addPermissionException(permissionContext, 'reboot', maintenance.isShutdown === true);
 }
 
 const LUXI_TIMEOUT_MS = 30_000;

@@ -152,8 +152,8 @@ async function handOver(
   const { ssconf, cluster } = snapshot;
 
   // Read the queue's drain flag from its file, because luxid may not be running on a faulty master.
-  const situation = addForbiddingConditions(plan.situation, checkIfJobQueueIsDrained(env));
-  const refusal = findPermissionRefusal(situation, 'move-master-role');
+  const permissionContext = addForbiddingConditions(plan.permissionContext, checkIfJobQueueIsDrained(env));
+  const refusal = findPermissionRefusal(permissionContext, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
 
   const switchover = await observeSwitchoverTargets(env, ssconf);
@@ -183,7 +183,7 @@ async function handOver(
   env.log('warning', text);
   appendEvents(env, 'monitor', [{ event: 'master-handed-over', to: move.to, text }]);
 
-  const preferred = await setPreferredNextMaster(env, situation, preference);
+  const preferred = await setPreferredNextMaster(env, permissionContext, preference);
   return preferred.kind === 'failed' ? preferred.message : undefined;
 }
 

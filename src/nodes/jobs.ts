@@ -250,7 +250,7 @@ export async function logUnacknowledgedMarkOfflineJobs(
 export interface JobSubmissionContext {
   readonly env: Env;
   readonly call: LuxiCall;
-  readonly situation: PermissionContext;
+  readonly permissionContext: PermissionContext;
   readonly eventLog: EventLog;
   /** The submitter's name in Ganeti's reason trail, such as `ocf:ganeti:ganeti-node`. */
   readonly source: string;
@@ -265,11 +265,16 @@ export interface JobSubmissionContext {
  * @throws LuxiError if the connection cannot be used any more.
  */
 export async function submitJobOrReportFailure(
-  { call, env, situation, eventLog }: Pick<JobSubmissionContext, 'call' | 'env' | 'situation' | 'eventLog'>,
+  {
+    call,
+    env,
+    permissionContext,
+    eventLog,
+  }: Pick<JobSubmissionContext, 'call' | 'env' | 'permissionContext' | 'eventLog'>,
   subject: string,
   ops: readonly Opcode[],
 ): Promise<number | undefined> {
-  const answer = await submitJob(call, env, situation, ops);
+  const answer = await submitJob(call, env, permissionContext, ops);
   if (answer.kind === 'submitted') return answer.job;
 
   const text = `${answer.text}; not done: ${subject}. It is tried again.`;
@@ -294,4 +299,6 @@ export interface NodePassContext extends Omit<ActionContext, 'call'> {
  * A `NodePassContext` plus the cluster state, such as quorum and pauses, that determines which actions are
  * permitted.
  */
-export type NodePassContextWithPermissions = NodePassContext & { readonly situation: PermissionContext };
+export type NodePassContextWithPermissions = NodePassContext & {
+  readonly permissionContext: PermissionContext;
+};

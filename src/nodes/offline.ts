@@ -49,8 +49,12 @@ export async function submitMarkOfflineJobs(
 
     const autoPromote = needsAutoPromote(node, pool, poolSize);
     const op = offlineNode(node, { autoPromote }, { source, text: because, nowMs });
-    const situation = attributeActionToFailedNodes(submitter.situation, node);
-    const job = await submitJobOrReportFailure({ ...submitter, situation }, `${node} marked offline`, [op]);
+    const permissionContext = attributeActionToFailedNodes(submitter.permissionContext, node);
+    const job = await submitJobOrReportFailure(
+      { ...submitter, permissionContext },
+      `${node} marked offline`,
+      [op],
+    );
     if (job === undefined) continue;
 
     eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });

@@ -430,7 +430,7 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
 async function applyStart(
   context: ActionContext,
   { me, ssconf }: OwnNodeIdentity,
-  { warning, refusal, actions, situation }: AllowedStartSteps,
+  { warning, refusal, actions, permissionContext }: AllowedStartSteps,
   deadline: Deadline,
 ): Promise<ActionResult> {
   const { env } = context;
@@ -442,24 +442,24 @@ async function applyStart(
     switch (action.do) {
       case 'block-traffic':
         await firewallFencedNodes(
-          { env, situation, ssconf, eventLog: openEventLog(env, 'master-start') },
+          { env, permissionContext, ssconf, eventLog: openEventLog(env, 'master-start') },
           action.cluster.states,
         );
         break;
       case 'stop-master-daemons':
-        await applyMasterStopAction(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));
+        await applyMasterStopAction(context, permissionContext, action, deadline.cap(LEFTOVER_BUDGET_MS));
         break;
       case 'claim-votes':
-        result = await makeOutdatedNodesVoteForThisNode(env, { ...action, me, ssconf, situation });
+        result = await makeOutdatedNodesVoteForThisNode(env, { ...action, me, ssconf, permissionContext });
         break;
       case 'skip-vote':
         await persistNoVotingOrWarn(context, action.because);
         break;
       case 'take-master-role':
-        result = await takeMasterRole(context, { ...action, me, ssconf, situation }, deadline);
+        result = await takeMasterRole(context, { ...action, me, ssconf, permissionContext }, deadline);
         break;
       case 'start-master-daemons':
-        result = await restoreMasterDaemons(context, { ...action, me, ssconf, situation }, deadline);
+        result = await restoreMasterDaemons(context, { ...action, me, ssconf, permissionContext }, deadline);
         break;
       default:
         action satisfies never;

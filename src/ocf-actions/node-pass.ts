@@ -442,7 +442,7 @@ async function reconcileRole(pass: NodePass): Promise<MasterDaemonCleanupPlan> {
   const hasRoleMoved = plan.master.kind === 'stale' && plan.master.contradiction !== undefined;
   if (hasRoleMoved) files.remove(MASTER_STARTED_MARKER_FILE);
 
-  for (const action of plan.actions) await applyMasterStopAction(pass, plan.situation, action);
+  for (const action of plan.actions) await applyMasterStopAction(pass, plan.permissionContext, action);
   return plan;
 }
 

@@ -11,10 +11,10 @@ import type { PermissionContextFor } from './rules/table.ts';
 /** Forcibly disconnects a device from its fenced peer. */
 export function disconnectPeer(
   env: Env,
-  situation: PermissionContextFor<'control-drbd'>,
+  permissionContext: PermissionContextFor<'control-drbd'>,
   { local, remote }: { readonly local: string; readonly remote: string },
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'control-drbd', () =>
+  return runIfAllowed(env, permissionContext, 'control-drbd', () =>
     runDrbdsetup(env, ['disconnect', local, remote, '--force']),
   );
 }
@@ -25,11 +25,11 @@ export function disconnectPeer(
  */
 export function takeDeviceDown(
   env: Env,
-  situation: PermissionContextFor<'go-down'>,
+  permissionContext: PermissionContextFor<'go-down'>,
   minor: number,
   timeoutMs: number,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'go-down', () =>
+  return runIfAllowed(env, permissionContext, 'go-down', () =>
     runDrbdsetup(env, ['down', `resource${minor}`], timeoutMs),
   );
 }

@@ -11,11 +11,11 @@ const NFT_TIMEOUT_MS = 5_000;
 /** Loads a ruleset with `nft -f`, as one transaction. */
 export function loadNftRuleset<Action extends 'block-dead-node' | 'block-hung-noded' | 'shun'>(
   env: Env,
-  situation: NoInfer<PermissionContextFor<Action>>,
+  permissionContext: NoInfer<PermissionContextFor<Action>>,
   action: Action,
   input: string,
 ): Promise<CommandOutcome | Failure> {
-  return runIfAllowed(env, situation, action, () =>
+  return runIfAllowed(env, permissionContext, action, () =>
     env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS }),
   );
 }
@@ -23,8 +23,8 @@ export function loadNftRuleset<Action extends 'block-dead-node' | 'block-hung-no
 /** Closes this host's connections to noded on the fenced nodes with the given addresses. */
 export function dropNodedConnections(
   env: Env,
-  situation: PermissionContextFor<'block-dead-node'>,
+  permissionContext: PermissionContextFor<'block-dead-node'>,
   addresses: readonly string[],
 ): Promise<CloseConnectionsResult> {
-  return runIfAllowed(env, situation, 'block-dead-node', () => closeNodedConnections(env, addresses));
+  return runIfAllowed(env, permissionContext, 'block-dead-node', () => closeNodedConnections(env, addresses));
 }

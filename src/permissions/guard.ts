@@ -16,11 +16,11 @@ import {
 /** Calls `perform` if the permissions table allows the action now, and otherwise fails with the reason. */
 export async function runIfAllowed<Action extends PermissionTableAction, Result>(
   { clock }: Pick<Env, 'clock'>,
-  situation: NoInfer<PermissionContextFor<Action>>,
+  permissionContext: NoInfer<PermissionContextFor<Action>>,
   action: Action,
   perform: () => Promise<Result>,
 ): Promise<Result | Failure> {
-  const refusal = findPermissionRefusalAtTime(clock.monotonic(), situation, action);
+  const refusal = findPermissionRefusalAtTime(clock.monotonic(), permissionContext, action);
   return refusal === undefined ? await perform() : failure(refusal.text);
 }
 

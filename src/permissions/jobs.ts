@@ -45,36 +45,40 @@ const ACTIONS_BY_OPCODE = new Map(
 
 function findOpcodeRefusal(
   nowMs: number,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   op: Opcode,
 ): PermissionRefusal | undefined {
   if (op.OP_ID === 'OP_NODE_SET_PARAMS') {
-    if (op.offline === undefined) return findPermissionRefusalAtTime(nowMs, situation, 'drain');
-    return findPermissionRefusalAtTime(nowMs, situation, op.offline ? 'mark-offline' : 'readmit');
+    if (op.offline === undefined) return findPermissionRefusalAtTime(nowMs, permissionContext, 'drain');
+    return findPermissionRefusalAtTime(nowMs, permissionContext, op.offline ? 'mark-offline' : 'readmit');
   }
 
   if (op.OP_ID === 'OP_INSTANCE_SHUTDOWN') {
     const isOnlyRecorded = op.admin_state_source === 'user';
-    return findPermissionRefusalAtTime(nowMs, situation, isOnlyRecorded ? 'housekeeping' : 'stop-instance');
+    return findPermissionRefusalAtTime(
+      nowMs,
+      permissionContext,
+      isOnlyRecorded ? 'housekeeping' : 'stop-instance',
+    );
   }
 
   const action = ACTIONS_BY_OPCODE.get(op.OP_ID);
   return action === undefined
     ? { kind: 'purpose', text: `the table of permissions has no row for ${op.OP_ID}` }
-    : findPermissionRefusalAtTime(nowMs, situation, action);
+    : findPermissionRefusalAtTime(nowMs, permissionContext, action);
 }
 
 /** A Ganeti job to submit, with the cluster state that is needed to check whether the job is allowed. */
 export interface JobWithPermissionContext {
-  readonly situation: PermissionContext;
+  readonly permissionContext: PermissionContext;
   readonly ops: readonly Opcode[];
 }
 
 function refuseJob(
   { clock }: Pick<Env, 'clock'>,
-  { situation, ops }: JobWithPermissionContext,
+  { permissionContext, ops }: JobWithPermissionContext,
 ): JobSubmissionResult | undefined {
-  const refusal = ops.map((op) => findOpcodeRefusal(clock.monotonic(), situation, op)).find(Boolean);
+  const refusal = ops.map((op) => findOpcodeRefusal(clock.monotonic(), permissionContext, op)).find(Boolean);
   return refusal && { kind: 'refused', text: refusal.text };
 }
 
@@ -88,10 +92,10 @@ function refuseJob(
 export async function submitJob(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   ops: readonly Opcode[],
 ): Promise<JobSubmissionResult> {
-  const refusal = refuseJob(env, { situation, ops });
+  const refusal = refuseJob(env, { permissionContext, ops });
   if (refusal !== undefined) return refusal;
 
   try {
@@ -129,11 +133,11 @@ export async function submitJobs(
 /** Runs `hbal`, which submits its moves itself. */
 export function runHbal(
   env: Env,
-  situation: PermissionContextFor<'balance'>,
+  permissionContext: PermissionContextFor<'balance'>,
   args: readonly string[],
   timeoutMs: number,
 ): Promise<CommandOutcome | Failure> {
-  return runIfAllowed(env, situation, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
+  return runIfAllowed(env, permissionContext, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
 }
 
 type JobHost = Pick<Env, 'files' | 'host' | 'clock'>;
@@ -149,11 +153,11 @@ type JobHost = Pick<Env, 'files' | 'host' | 'clock'>;
 export async function cancelOrKillBlockingJob(
   call: LuxiCall,
   env: JobHost,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   id: number,
   how: 'cancel' | 'unblock' | 'kill',
 ): ReturnType<typeof cancelJob> {
-  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), situation, 'end-job');
+  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), permissionContext, 'end-job');
   if (refusal !== undefined) return { done: false, message: refusal.text };
 
   switch (how) {
@@ -176,10 +180,10 @@ export async function cancelOrKillBlockingJob(
 export async function requeueJobForLater(
   call: LuxiCall,
   env: JobHost,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   { id, ops }: { readonly id: number; readonly ops: readonly Opcode[] },
 ): Promise<number | undefined> {
-  const ended = await cancelOrKillBlockingJob(call, env, situation, id, 'unblock');
+  const ended = await cancelOrKillBlockingJob(call, env, permissionContext, id, 'unblock');
   if (!ended.done) return undefined;
 
   return await sendJob(call, withoutDependencies(ops));
@@ -189,10 +193,10 @@ export async function requeueJobForLater(
 export function pauseMatchingJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  situation: PermissionContextFor<'end-job'>,
+  permissionContext: PermissionContextFor<'end-job'>,
   filter: PausingJobFilter,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'end-job', async () => {
+  return runIfAllowed(env, permissionContext, 'end-job', async () => {
     await addPausingJobFilter(call, filter);
     return DONE;
   });
@@ -207,10 +211,10 @@ export function pauseMatchingJobs(
 export async function markDeadJobAsFailed(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   id: number,
 ): Promise<boolean> {
-  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), situation, 'fail-dead-job');
+  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), permissionContext, 'fail-dead-job');
   if (refusal !== undefined) return false;
 
   await killJob(call, id);
@@ -221,9 +225,9 @@ export async function markDeadJobAsFailed(
 export async function submitNoOpTestJob(
   call: LuxiCall,
   env: Env,
-  situation: PermissionContextFor<'try-queue'>,
+  permissionContext: PermissionContextFor<'try-queue'>,
   timeoutMs: number,
 ): Promise<JobOutcome | undefined> {
-  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), situation, 'try-queue');
+  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), permissionContext, 'try-queue');
   return refusal === undefined ? await runNoOpTestJob(call, env, timeoutMs) : undefined;
 }

@@ -29,7 +29,7 @@ const STOP_STARTING_TIMEOUT_MS = 15_000;
 /** Stops master daemons on this node, removes its master IP, or both, as `parts` selects. */
 export function stopLocalMasterDaemons(
   env: Env,
-  situation: PermissionContextFor<'control-master-daemons'>,
+  permissionContext: PermissionContextFor<'control-master-daemons'>,
   parts: MasterServicesToStop,
   budgetMs: number,
 ): Promise<DaemonStartStopResult> {
@@ -41,7 +41,7 @@ export function stopLocalMasterDaemons(
     ip: () => deactivateMasterIp(env),
   };
 
-  return runIfAllowed(env, situation, 'control-master-daemons', stopByParts[parts]);
+  return runIfAllowed(env, permissionContext, 'control-master-daemons', stopByParts[parts]);
 }
 
 /**
@@ -51,8 +51,8 @@ export function stopLocalMasterDaemons(
  */
 export async function killJobsOfStoppedMaster(
   env: Env,
-  situation: PermissionContextFor<'end-own-jobs'>,
+  permissionContext: PermissionContextFor<'end-own-jobs'>,
 ): Promise<void> {
   const { killLocalJobs } = await import('../ganeti/changes/jobs.ts');
-  await runIfAllowed(env, situation, 'end-own-jobs', async () => killLocalJobs(env));
+  await runIfAllowed(env, permissionContext, 'end-own-jobs', async () => killLocalJobs(env));
 }

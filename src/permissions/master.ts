@@ -25,10 +25,10 @@ import type { PermissionContextFor } from './rules/table.ts';
 /** Runs Ganeti's master failover on this node. */
 export function runMasterFailover(
   env: Env,
-  situation: PermissionContextFor<'take-master-role'>,
+  permissionContext: PermissionContextFor<'take-master-role'>,
   options: FailoverOptions,
 ): Promise<MasterFailoverOutcome | Failure> {
-  return runIfAllowed(env, situation, 'take-master-role', () => masterFailover(env, options));
+  return runIfAllowed(env, permissionContext, 'take-master-role', () => masterFailover(env, options));
 }
 
 /**
@@ -38,12 +38,12 @@ export function runMasterFailover(
  */
 export function startLocalMasterDaemons(
   env: Env,
-  situation: PermissionContextFor<'control-master-daemons'>,
+  permissionContext: PermissionContextFor<'control-master-daemons'>,
   which: 'all' | 'missing',
   options: { readonly noVoting: boolean; readonly budgetMs: number },
 ): Promise<DaemonStartStopResult> {
   const start = which === 'all' ? startMasterDaemons : startMissingMasterDaemons;
-  return runIfAllowed(env, situation, 'control-master-daemons', () => start(env, options));
+  return runIfAllowed(env, permissionContext, 'control-master-daemons', () => start(env, options));
 }
 
 /** The master IP address, with the network parameters that noded needs to remove it. */
@@ -55,10 +55,10 @@ export interface MasterIp {
 /** Stops the master daemons on another node. With `ip`, the node also gives up the master IP. */
 export function stopMasterDaemonsOnNode(
   noded: NodedEndpoint,
-  situation: PermissionContextFor<'assert-master'>,
+  permissionContext: PermissionContextFor<'assert-master'>,
   ip?: MasterIp,
 ): Promise<Attempt> {
-  return runIfAllowed(noded.env, situation, 'assert-master', async () => {
+  return runIfAllowed(noded.env, permissionContext, 'assert-master', async () => {
     const stopped = await stopMasterDaemonsOn(noded);
     const removed = ip === undefined ? DONE : await removeMasterIpOn(noded, ip.address, ip.network);
     return stopped.kind === 'failed' ? stopped : removed;
@@ -73,10 +73,10 @@ export function stopMasterDaemonsOnNode(
  */
 export function stopPreviousMaster(
   noded: NodedEndpoint,
-  situation: PermissionContextFor<'take-master-role'>,
+  permissionContext: PermissionContextFor<'take-master-role'>,
   ip?: MasterIp,
 ): Promise<Attempt> {
-  return runIfAllowed(noded.env, situation, 'take-master-role', async () => {
+  return runIfAllowed(noded.env, permissionContext, 'take-master-role', async () => {
     const stopped = await stopMasterDaemonsOn(noded);
     if (stopped.kind === 'done' && ip !== undefined) {
       await removeMasterIpOn(noded, ip.address, ip.network);
@@ -88,10 +88,10 @@ export function stopPreviousMaster(
 /** Tells another node that this node is the master, so that it stops voting for an earlier master. */
 export function makePeerVoteForThisNode(
   noded: NodedEndpoint,
-  situation: PermissionContextFor<'take-master-role'>,
+  permissionContext: PermissionContextFor<'take-master-role'>,
   me: string,
 ): Promise<Attempt> {
-  return runIfAllowed(noded.env, situation, 'take-master-role', () => writeMasterNameOn(noded, me));
+  return runIfAllowed(noded.env, permissionContext, 'take-master-role', () => writeMasterNameOn(noded, me));
 }
 
 /**
@@ -106,10 +106,10 @@ const FOLLOW_BUDGET_MS = { starting: 6_000, running: 12_000 } as const;
  */
 export function acceptOtherNodeAsMaster(
   env: Env,
-  situation: PermissionContextFor<'follow-master'>,
+  permissionContext: PermissionContextFor<'follow-master'>,
   { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'follow-master', async () => {
+  return runIfAllowed(env, permissionContext, 'follow-master', async () => {
     // Write the new master's name to ssconf first, so that no master daemon can start here again.
     const written = writeMasterName(env, master);
     if (!wasMaster) {
@@ -127,10 +127,10 @@ export function acceptOtherNodeAsMaster(
 /** Moves this node's Ganeti configuration aside and accepts the given master. Returns the file's new path. */
 export function setOwnGanetiConfigAside(
   env: Env,
-  situation: PermissionContextFor<'give-up-configuration'>,
+  permissionContext: PermissionContextFor<'give-up-configuration'>,
   credentials: MasterNameAndCertificates,
 ): Promise<Result<string | undefined>> {
-  return runIfAllowed(env, situation, 'give-up-configuration', async () =>
+  return runIfAllowed(env, permissionContext, 'give-up-configuration', async () =>
     demoteSelfToRegularNode(env, credentials),
   );
 }
@@ -138,8 +138,10 @@ export function setOwnGanetiConfigAside(
 /** Sets the attribute that makes Pacemaker move the master role to `node`, which is a name in Pacemaker. */
 export function setPreferredNextMaster(
   env: Env,
-  situation: PermissionContextFor<'move-master-role'>,
+  permissionContext: PermissionContextFor<'move-master-role'>,
   { node, name, value }: Readonly<Record<'node' | 'name' | 'value', string>>,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'move-master-role', () => setAttributeOnNode(env, node, name, value));
+  return runIfAllowed(env, permissionContext, 'move-master-role', () =>
+    setAttributeOnNode(env, node, name, value),
+  );
 }

@@ -34,11 +34,11 @@ import type { PermissionContext, PermissionContextFor, PermissionTableAction } f
  */
 export function changeStandby(
   env: Env,
-  situation: PermissionContextFor<'standby'>,
+  permissionContext: PermissionContextFor<'standby'>,
   name: string,
   change: 'standby' | 'unstandby' | 'connect' | 'disconnect',
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'standby', () => {
+  return runIfAllowed(env, permissionContext, 'standby', () => {
     return change === 'connect' || change === 'disconnect'
       ? setRemoteConnectionEnabled(env, name, change === 'connect')
       : setStandby(env, name, change === 'standby');
@@ -48,50 +48,50 @@ export function changeStandby(
 /** Puts this node into a standby that ends when it leaves the cluster. `name` is its name in Pacemaker. */
 export function standByForShutdown(
   env: Env,
-  situation: PermissionContextFor<'go-down'>,
+  permissionContext: PermissionContextFor<'go-down'>,
   name: string,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'go-down', () => setTransientStandby(env, name));
+  return runIfAllowed(env, permissionContext, 'go-down', () => setTransientStandby(env, name));
 }
 
 /** Runs the administrator's command on a node that a rolling maintenance has emptied. */
 export function runRollingMaintenanceCommand(
   env: Env,
-  situation: PermissionContextFor<'run-on-node'>,
+  permissionContext: PermissionContextFor<'run-on-node'>,
   ssconf: Ssconf,
   command: Parameters<typeof runOnNode>[2],
 ): Promise<CommandOutcome | Failure> {
-  return runIfAllowed(env, situation, 'run-on-node', () => runOnNode(env, ssconf, command));
+  return runIfAllowed(env, permissionContext, 'run-on-node', () => runOnNode(env, ssconf, command));
 }
 
 /** Restarts one of Ganeti's daemons on this node. */
 export function restartLocalGanetiDaemon(
   env: Env,
-  situation: PermissionContextFor<'restart-daemon'>,
+  permissionContext: PermissionContextFor<'restart-daemon'>,
   daemon: Daemon,
   budgetMs: number,
 ): Promise<DaemonStartStopResult> {
-  return runIfAllowed(env, situation, 'restart-daemon', () => restartDaemon(env, daemon, budgetMs));
+  return runIfAllowed(env, permissionContext, 'restart-daemon', () => restartDaemon(env, daemon, budgetMs));
 }
 
 /** Kills the QEMU of an instance on a node. */
 export function killGuestProcess(
   noded: NodedEndpoint,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   action: 'end-guest' | 'end-second-copy',
   instance: InstanceForNodedRpc,
 ): Promise<Attempt> {
-  return runIfAllowed(noded.env, situation, action, () => killGuestOn(noded, instance));
+  return runIfAllowed(noded.env, permissionContext, action, () => killGuestOn(noded, instance));
 }
 
 /** Copies Ganeti's KVM runtime file from the source node to the target node of a finished migration. */
 export function completeMigration(
   source: NodedEndpoint,
   target: NodedEndpoint,
-  situation: PermissionContextFor<'end-guest'>,
+  permissionContext: PermissionContextFor<'end-guest'>,
   instance: InstanceForNodedRpc,
 ): Promise<Attempt> {
-  return runIfAllowed(target.env, situation, 'end-guest', () =>
+  return runIfAllowed(target.env, permissionContext, 'end-guest', () =>
     finalizeMigrationTarget(source, target, instance),
   );
 }
@@ -99,19 +99,21 @@ export function completeMigration(
 /** Removes what an aborted backup of an instance has left on a node. The last complete backup stays. */
 export function removeIncompleteBackup(
   noded: NodedEndpoint,
-  situation: PermissionContextFor<'end-job'>,
+  permissionContext: PermissionContextFor<'end-job'>,
   instance: string,
 ): Promise<Attempt> {
-  return runIfAllowed(noded.env, situation, 'end-job', () => removeExportOn(noded, `${instance}.new`));
+  return runIfAllowed(noded.env, permissionContext, 'end-job', () =>
+    removeExportOn(noded, `${instance}.new`),
+  );
 }
 
 /** Removes a logical volume, given as `GROUP/NAME`, from a node. */
 export function removeVolume(
   noded: NodedEndpoint,
-  situation: PermissionContextFor<'remove-volume'>,
+  permissionContext: PermissionContextFor<'remove-volume'>,
   volume: string,
 ): Promise<Attempt> {
-  return runIfAllowed(noded.env, situation, 'remove-volume', () => removeVolumeOn(noded, volume));
+  return runIfAllowed(noded.env, permissionContext, 'remove-volume', () => removeVolumeOn(noded, volume));
 }
 
 const ACTIONS_BY_ORDER = {
@@ -125,22 +127,24 @@ const ACTIONS_BY_ORDER = {
 /** Asks our hook on a node to change a guest or a DRBD copy there, if the permissions table allows that. */
 export function requestGuestOrDrbdChangeOnNode<Order extends MutatingGuestsHookRequest>(
   noded: NodedEndpoint,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   order: Order,
 ): Promise<GuestsHookResult<Order['kind']>> {
   const kind: MutatingGuestsHookRequest['kind'] = order.kind;
-  return runIfAllowed(noded.env, situation, ACTIONS_BY_ORDER[kind], () => runGuestsHook(noded, order));
+  return runIfAllowed(noded.env, permissionContext, ACTIONS_BY_ORDER[kind], () =>
+    runGuestsHook(noded, order),
+  );
 }
 
 /** Sends a request to the hook that runs the administrator's repair commands. A query needs no permission. */
 export function callRepairHook(
   noded: NodedEndpoint,
-  situation: PermissionContextFor<'react-to-fault'>,
+  permissionContext: PermissionContextFor<'react-to-fault'>,
   request: { readonly kind: 'query-command' | 'run-command' },
 ): ReturnType<typeof runHookOn> {
   const send = (): ReturnType<typeof runHookOn> =>
     runHookOn(noded, 'maintd-repair', encodeHookRequestAsEnv(request));
   return request.kind === 'query-command'
     ? send()
-    : runIfAllowed(noded.env, situation, 'react-to-fault', send);
+    : runIfAllowed(noded.env, permissionContext, 'react-to-fault', send);
 }

@@ -18,10 +18,10 @@ import type { PermissionContextFor } from './rules/table.ts';
 /** Runs a Pacemaker command that an administrator has requested with `gnt-ha pause` or `gnt-ha resume`. */
 export function configurePacemaker(
   env: Env,
-  situation: PermissionContextFor<'configure-pacemaker'>,
+  permissionContext: PermissionContextFor<'configure-pacemaker'>,
   change: CommandLine,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'configure-pacemaker', () => runCibChangeCommand(env, change));
+  return runIfAllowed(env, permissionContext, 'configure-pacemaker', () => runCibChangeCommand(env, change));
 }
 
 /** Makes Pacemaker probe failed resources again, unless it is busy. Returns whether the cleanup was done. */

@@ -22,15 +22,16 @@ import type { PermissionContextFor } from './rules/table.ts';
  */
 export function cutPower(
   env: Env,
-  situation: PermissionContextFromFacts<'cluster' | 'overrides'>,
+  permissionContext: PermissionContextFromFacts<'cluster' | 'overrides'>,
   action: 'fence' | 'fence-missing',
   target: FencingTarget,
   timeoutMs?: number,
 ): Promise<Attempt> {
   const automaticRequester = action === 'fence' ? 'fault' : 'missing';
-  const requester = situation.purpose === 'automatic' ? automaticRequester : situation.purpose;
+  const requester =
+    permissionContext.purpose === 'automatic' ? automaticRequester : permissionContext.purpose;
 
-  return runIfAllowed(env, addFencingTargetConditions(situation, target), action, () =>
+  return runIfAllowed(env, addFencingTargetConditions(permissionContext, target), action, () =>
     switchPower(env, target.name, 'off', requester, timeoutMs),
   );
 }
@@ -38,10 +39,10 @@ export function cutPower(
 /** Asks Pacemaker to power a node on. `name` is the node's name in Pacemaker. */
 export function restorePower(
   env: Env,
-  situation: PermissionContextFor<'power-on'>,
+  permissionContext: PermissionContextFor<'power-on'>,
   name: string,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
+  return runIfAllowed(env, permissionContext, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
 }
 
 /**
@@ -50,20 +51,20 @@ export function restorePower(
  */
 export function confirmNodeIsOff(
   env: Env,
-  situation: PermissionContextFor<'confirm-off'>,
+  permissionContext: PermissionContextFor<'confirm-off'>,
   name: string,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'confirm-off', () => confirmPowerOff(env, name, 'recover'));
+  return runIfAllowed(env, permissionContext, 'confirm-off', () => confirmPowerOff(env, name, 'recover'));
 }
 
 /** Asks noded on a lost node to reboot its host. The host may reboot even if the call fails. */
 export function powerCycle(
   noded: NodedEndpoint,
-  situation: PermissionContextFromFacts<'cluster' | 'overrides'>,
+  permissionContext: PermissionContextFromFacts<'cluster' | 'overrides'>,
   target: FencingTarget,
   hypervisors: HypervisorSettings,
 ): Promise<Attempt> {
-  return runIfAllowed(noded.env, addFencingTargetConditions(situation, target), 'power-cycle', () =>
+  return runIfAllowed(noded.env, addFencingTargetConditions(permissionContext, target), 'power-cycle', () =>
     powerCycleHost(noded, hypervisors),
   );
 }
@@ -71,10 +72,10 @@ export function powerCycle(
 /** Tells Pacemaker to count a node as fenced, because it has a new boot ID after `powerCycle`. */
 export function confirmPowerCycle(
   env: Env,
-  situation: PermissionContextFromFacts<'cluster' | 'overrides'>,
+  permissionContext: PermissionContextFromFacts<'cluster' | 'overrides'>,
   target: FencingTarget,
 ): Promise<Attempt> {
-  return runIfAllowed(env, addFencingTargetConditions(situation, target), 'power-cycle', () =>
+  return runIfAllowed(env, addFencingTargetConditions(permissionContext, target), 'power-cycle', () =>
     confirmPowerOff(env, target.name, 'powercycle'),
   );
 }
@@ -85,7 +86,7 @@ export function confirmPowerCycle(
  */
 export function grantQuorumToLoneNode(
   env: Env,
-  situation: PermissionContextFor<'continue-alone'>,
+  permissionContext: PermissionContextFor<'continue-alone'>,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'continue-alone', () => cancelCorosyncWaitForAll(env));
+  return runIfAllowed(env, permissionContext, 'continue-alone', () => cancelCorosyncWaitForAll(env));
 }

@@ -12,9 +12,9 @@ import type { PermissionContextFor } from './rules/table.ts';
 export function drainForSwitchover(
   call: LuxiCall,
   env: Env,
-  situation: PermissionContextFor<'drain-queue'>,
+  permissionContext: PermissionContextFor<'drain-queue'>,
 ): Promise<Attempt> {
-  return runIfAllowed(env, situation, 'drain-queue', async () => {
+  return runIfAllowed(env, permissionContext, 'drain-queue', async () => {
     await setQueueDrained(call, true);
     return DONE;
   });

@@ -75,7 +75,7 @@ const BOOT_MS = 60_000;
 /** The input of one run of the task: the current job queue, and the report of the last repair pass. */
 interface RunContext extends RepairPassReport {
   readonly call: LuxiCall;
-  readonly situation: PermissionContext;
+  readonly permissionContext: PermissionContext;
   readonly queue: JobQueueFacts;
   /** The unfinished jobs of the recovery. */
   readonly recovery: readonly UnfinishedJobWithOpcodes[];
@@ -215,7 +215,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
       call,
       queue,
       recovery,
-      situation: attributeActionToFencedNodes(pass.facts.situation),
+      permissionContext: attributeActionToFencedNodes(pass.facts.permissionContext),
     };
 
     // Add the job filter that pauses new backups before ending any backup, because a backup script submits
@@ -241,12 +241,12 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   }
 
   /** Adds the job filter with which new backups wait in the queue, and returns whether that has worked. */
-  async #holdBackups({ call, situation }: RunContext): Promise<boolean> {
+  async #holdBackups({ call, permissionContext }: RunContext): Promise<boolean> {
     const { clock } = this.#env;
     const nowNs = Math.round(clock.now()) * 1_000_000;
     const reason = [['gnt-ha', 'backups wait for the end of a recovery', nowNs]];
 
-    const result = await pauseMatchingJobs(call, this.#env, situation, {
+    const result = await pauseMatchingJobs(call, this.#env, permissionContext, {
       id: FILTER_ID,
       opId: EXPORT_OPCODE,
       reason,
@@ -309,7 +309,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   async #removeWaitingJob(job: UnfinishedJobWithOpcodes, context: RunContext): Promise<void> {
     let text: string;
     if (job.ops[0]?.OP_ID === EXPORT_OPCODE) {
-      const newId = await requeueJobForLater(context.call, this.#env, context.situation, job);
+      const newId = await requeueJobForLater(context.call, this.#env, context.permissionContext, job);
       if (newId === undefined) return;
       text = `its backup had not begun. It follows the recovery, as job ${newId}`;
     } else {
@@ -331,13 +331,20 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     this.#endingBackups.set(job.id, job);
 
     if (target !== undefined) {
-      await requestGuestOrDrbdChangeOnNode(target, context.situation, { kind: 'end-backup', instance });
+      await requestGuestOrDrbdChangeOnNode(target, context.permissionContext, {
+        kind: 'end-backup',
+        instance,
+      });
     }
     if (isSourceDead) await this.#endJob(job.id, 'kill', context);
   }
 
-  async #endJob(id: number, how: 'unblock' | 'kill', { call, situation }: RunContext): Promise<boolean> {
-    const { done } = await cancelOrKillBlockingJob(call, this.#env, situation, id, how);
+  async #endJob(
+    id: number,
+    how: 'unblock' | 'kill',
+    { call, permissionContext }: RunContext,
+  ): Promise<boolean> {
+    const { done } = await cancelOrKillBlockingJob(call, this.#env, permissionContext, id, how);
     return done;
   }
 
@@ -346,7 +353,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
    * behind.
    */
   async #cleanUpEndedBackups(context: RunContext): Promise<void> {
-    const { call, queue, situation } = context;
+    const { call, queue, permissionContext } = context;
     const outcomes = await queryJobOutcomes(call, [...this.#endingBackups.keys()]);
 
     for (const [id, { kind }] of outcomes) {
@@ -361,7 +368,9 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
       const mayBeInUse = queue.jobs.some(
         (other) => other.id !== id && other.running?.OP_ID === EXPORT_OPCODE,
       );
-      if (target !== undefined && !mayBeInUse) await removeIncompleteBackup(target, situation, instance);
+      if (target !== undefined && !mayBeInUse) {
+        await removeIncompleteBackup(target, permissionContext, instance);
+      }
 
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
       this.#logGaveWay(instance, id, text);
@@ -454,7 +463,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
         const isKilled = await killMarkOfflineJobInPostHooks(
           call,
           this.#env,
-          facts.situation,
+          facts.permissionContext,
           { id, node, hook },
           queue.jobs,
         );

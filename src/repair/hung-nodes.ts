@@ -62,7 +62,7 @@ export class BlockHungNodedTask implements PeriodicTask<RepairSnapshot> {
 
   isDue(): boolean {
     const isForbidden =
-      this.#pass === undefined || !isAllowed(this.#pass.facts.situation, 'block-hung-noded');
+      this.#pass === undefined || !isAllowed(this.#pass.facts.permissionContext, 'block-hung-noded');
     if (isForbidden || this.#env.clock.monotonic() < this.#refusedUntilMs) return false;
 
     this.#hung = this.#hung.filter((address) => this.#silent.includes(address));
@@ -88,7 +88,7 @@ export class BlockHungNodedTask implements PeriodicTask<RepairSnapshot> {
     if (subject === 'refusal' && this.#pass !== undefined) {
       this.#hung = [];
       this.#refusedUntilMs = env.clock.monotonic() + HUNG_NODED_BLOCK_SECONDS * 1_000 + LOAD_MS;
-      return await refuseCalls(env, this.#pass.facts.situation, hung);
+      return await refuseCalls(env, this.#pass.facts.permissionContext, hung);
     }
 
     this.#probeMs = env.clock.monotonic() + 2 * CONNECT_MS;
@@ -129,10 +129,10 @@ async function findHung(env: Env, addresses: readonly string[]): Promise<readonl
 /** Makes the firewall refuse calls to noded at these addresses, and returns whether that has worked. */
 async function refuseCalls(
   env: Env,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   addresses: readonly string[],
 ): Promise<boolean> {
-  const result = await firewallCallsToHungNoded(env, situation, addresses);
+  const result = await firewallCallsToHungNoded(env, permissionContext, addresses);
   const isBlocked = result.kind === 'blocked';
   if (isBlocked) recordFirewalledAddresses(env, addresses, HUNG_NODED_BLOCK_SECONDS * 1_000);
 

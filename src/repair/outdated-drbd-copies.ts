@@ -39,11 +39,11 @@ export async function makeOutdatedDrbdCopiesPromotable(
     const { name, primary, secondary = '', mayUseOldCopy } = subject;
     if (mayUseOldCopy !== true) continue;
 
-    const situation = attributeActionToFailedNodes(facts.situation, primary, secondary);
+    const permissionContext = attributeActionToFailedNodes(facts.permissionContext, primary, secondary);
     const nodeAhead = oldCopy.node === primary ? secondary : primary;
     const attempt = await giveUpUnreplicatedWrites(
       snapshot.instancesSnapshot,
-      situation,
+      permissionContext,
       name,
       oldCopy,
       nodeAhead,

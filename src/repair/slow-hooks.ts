@@ -34,12 +34,12 @@ interface JobInHooks {
 export async function killMarkOfflineJobInPostHooks(
   call: LuxiCall,
   env: Env,
-  situation: PermissionContext,
+  permissionContext: PermissionContext,
   { id, node, hook }: JobInHooks,
   unfinishedJobs: readonly UnfinishedJobWithOpcodes[],
 ): Promise<boolean> {
-  const nodeSituation = attributeActionToFailedNodes(situation, node);
-  const { done } = await cancelOrKillBlockingJob(call, env, nodeSituation, id, 'kill');
+  const contextForNode = attributeActionToFailedNodes(permissionContext, node);
+  const { done } = await cancelOrKillBlockingJob(call, env, contextForNode, id, 'kill');
   if (!done) return false;
 
   // Log the killed job as a success: it has marked the node offline, although Ganeti lists it as failed.
@@ -54,7 +54,7 @@ export async function killMarkOfflineJobInPostHooks(
     .filter((job) => listJobDependencies(job).includes(id))
     .filter((job) => job.ops.every((op) => isOcfAgentJobSource(findProgramThatSubmittedOpcode(op))));
   for (const job of dependentAgentJobs) {
-    const resubmitted = await submitJob(call, env, nodeSituation, withoutDependencies(job.ops));
+    const resubmitted = await submitJob(call, env, contextForNode, withoutDependencies(job.ops));
     const isPowerOff = job.ops[0]?.OP_ID === 'OP_OOB_COMMAND';
     if (resubmitted.kind !== 'submitted' || !isPowerOff) continue;
 

@@ -45,9 +45,9 @@ import { buildStepOpcodes, findRepairTargetNode } from './step-opcodes.ts';
 export interface JobRequest {
   /** The object that the job changes, and its repair step. */
   readonly of: Omit<SubmittedRepairJob, 'job'>;
-  readonly situation: PermissionContext;
+  readonly permissionContext: PermissionContext;
   /**
-   * Requests that have the same object in this field are merged into one Ganeti job. Their `situation` fields
+   * Requests that have the same object in this field are merged into one Ganeti job. Their `permissionContext` fields
    * must be equal.
    */
   readonly shares?: object;
@@ -201,10 +201,10 @@ async function submitFollowers(
     return requestStepJob(submission, { ...step, isInSteps: true }, after);
   };
 
-  // Failovers can share a job if they write no tags, leave the same node and have an equal `situation`.
+  // Failovers can share a job if they write no tags, leave the same node and have an equal `permissionContext`.
   const jobs = batchFailoversIntoJobs([...leaders.keys()], facts.limits, (step) => {
-    const { writesTags, situation } = requestFollower(step);
-    return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
+    const { writesTags, permissionContext } = requestFollower(step);
+    return writesTags ? undefined : JSON.stringify([step.instance.primary, permissionContext]);
   });
 
   // Submitting many jobs would delay the first failover from a dead node. The daemon therefore submits only
@@ -281,7 +281,11 @@ export async function submitJobRequests(
     const earlier = jobs.get(key) ?? { subjects: [], ops: [] };
     try {
       const ops = [...earlier.ops, ...request.ops()];
-      jobs.set(key, { subjects: [...earlier.subjects, subject], situation: request.situation, ops });
+      jobs.set(key, {
+        subjects: [...earlier.subjects, subject],
+        permissionContext: request.permissionContext,
+        ops,
+      });
     } catch (error) {
       if (!(error instanceof InvalidNameInOpcodeError)) throw error;
       refused.push({ ...subject, text: error.message, known: true });
@@ -435,7 +439,7 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
 
   return {
     of: { on, step: action.step },
-    situation: getRepairStepPermissionContext(instance, action.step, action.pending, facts),
+    permissionContext: getRepairStepPermissionContext(instance, action.step, action.pending, facts),
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: buildOpcodes,
   };
@@ -494,7 +498,7 @@ function requestTagJob(
 
   return {
     of: { on },
-    situation: submission.facts.situation,
+    permissionContext: submission.facts.permissionContext,
     writesTags: true,
     ops: () => changeTags(toTagTarget(on), change, why),
   };

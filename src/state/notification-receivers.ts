@@ -43,8 +43,8 @@ function checkReceiver(env: Env, name: string): Attempt {
 }
 
 /**
- * Describes a notification script for a message: by its mail address or webhook host if `gnt-ha setup` wrote
- * the script, and otherwise by its path.
+ * Returns the display name of a notification script. That is its mail address or webhook host if
+ * `gnt-ha setup` wrote the script, and otherwise its path.
  */
 export function describeReceiver(env: Pick<Env, 'files'>, name: string): string {
   const path = `${NOTIFICATION_SCRIPTS_DIR}/${name}`;

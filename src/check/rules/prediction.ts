@@ -437,12 +437,12 @@ export function predictInstanceRepairs(
   const cached = repairCache.get(master) ?? new Map();
   if (cached.has(key)) return cached.get(key);
 
-  const situation = addForbiddingConditions(repairs.value.situation, {
+  const permissionContext = addForbiddingConditions(repairs.value.permissionContext, {
     'repairs-off': isOff && 'repairs are switched off',
   });
   const answers = new Map(splitNodesByResponsiveness(readiness).known.map((answer) => [answer.node, answer]));
   const predictions = predictInstanceFailovers(
-    { ...repairs.value, situation, survey: { needs, answers } },
+    { ...repairs.value, permissionContext, survey: { needs, answers } },
     failed,
   );
 

@@ -182,7 +182,7 @@ export function addFailoverProtectionStatus(
  * the nodes' free resources, or the files that instances need on the nodes.
  */
 export function fingerprintInstances(facts: RepairFacts): string {
-  const { nodes, groups, clusterTags, situation, hasLastingExport } = facts;
+  const { nodes, groups, clusterTags, permissionContext, hasLastingExport } = facts;
 
   const instances = facts.instances.map(({ name, primary, secondary, tags, memory, observed }) => {
     const configuration = [name, primary, secondary, tags, memory];
@@ -200,7 +200,7 @@ export function fingerprintInstances(facts: RepairFacts): string {
     [...nodes.values()].map(({ name, state }) => name + state),
     [...groups.values()].map(({ tags }) => tags),
     clusterTags,
-    findPermissionRefusal(situation, 'move-instance'),
+    findPermissionRefusal(permissionContext, 'move-instance'),
     hasLastingExport,
   ]);
 }

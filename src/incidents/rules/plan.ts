@@ -205,7 +205,7 @@ function wait(text: string): FaultHandlingBlocker {
  */
 function findWait({ node, snapshot }: NodeCase): FaultHandlingBlocker | undefined {
   const { name, state } = node;
-  const refusal = findPermissionRefusal(snapshot.facts.situation, 'react-to-fault');
+  const refusal = findPermissionRefusal(snapshot.facts.permissionContext, 'react-to-fault');
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
 
   if (snapshot.tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);

@@ -58,7 +58,7 @@ export interface MaintenanceFacts {
   readonly isNeeded: boolean;
   /** Whether another master candidate is a member, and not in standby. */
   readonly hasSuccessor: boolean;
-  readonly situation: PermissionContext;
+  readonly permissionContext: PermissionContext;
   /** The result of each instance that this command has already handled. */
   readonly settled: ReadonlyMap<string, Attempt>;
   /** Whether an instance that cannot migrate may be stopped (`--failover`). */

@@ -49,13 +49,13 @@ export function listRecoveryObstacles(
     return [formatProblemForTerminal(describeUnresponsivePacemaker(answer.message))];
   }
 
-  const situation = buildPermissionContext('person', {
+  const permissionContext = buildPermissionContext('person', {
     ...snapshot,
     clusterTags: snapshot.ssconf.clusterTags,
     observedMs: snapshot.cluster.observedMs,
     isTwoNode: facts.isTwoNode,
   });
-  if (!isAllowed(situation, 'confirm-off')) {
+  if (!isAllowed(permissionContext, 'confirm-off')) {
     return [
       formatWithRemedy(
         'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back',
@@ -69,7 +69,7 @@ export function listRecoveryObstacles(
     .filter((text) => text !== undefined);
   if (nodeObstacles.length > 0) return nodeObstacles;
 
-  const clusterObstacles = [...explainRecoveryBlockedByPause(situation)];
+  const clusterObstacles = [...explainRecoveryBlockedByPause(permissionContext)];
   if (isQueueDrained) clusterObstacles.push(formatProblemForTerminal(describeDrainedQueue()));
   for (const problem of listReducedHaWarnings(snapshot)) {
     if (problem.code === Reason.repairsOff) clusterObstacles.push(formatProblemForTerminal(problem));

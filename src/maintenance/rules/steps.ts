@@ -102,14 +102,16 @@ export function decideEnterMaintenance(facts: MaintenanceFacts): MaintenanceStep
  * quorum depends on it.
  */
 function findEmptyingObstacle(facts: MaintenanceFacts): MaintenanceStep | undefined {
-  const { node, isNeeded, situation, isShutdown } = facts;
+  const { node, isNeeded, permissionContext, isShutdown } = facts;
   const { name, isMaster, problem } = node;
   if (node.offline) return { kind: 'refuse', text: `${name} is offline already` };
   if (problem !== undefined) return { kind: 'refuse', text: problem };
   if (isNeeded && !isShutdown) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
 
-  const switchoverRefusal = isMaster ? findPermissionRefusal(situation, 'move-master-role') : undefined;
-  const refusal = switchoverRefusal ?? findPermissionRefusal(situation, 'drain');
+  const switchoverRefusal = isMaster
+    ? findPermissionRefusal(permissionContext, 'move-master-role')
+    : undefined;
+  const refusal = switchoverRefusal ?? findPermissionRefusal(permissionContext, 'drain');
   if (refusal !== undefined) return refuseOrWait(refusal, node);
 
   if (isMaster && !facts.hasSuccessor) {
@@ -277,7 +279,7 @@ export function findRehearsalFencingObstacle(facts: MaintenanceFacts): string | 
  * maintenance.
  */
 export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep {
-  const { node, busy, situation } = facts;
+  const { node, busy, permissionContext } = facts;
   const { name, problem, tags } = node;
 
   // Connect a remote node even if it is offline in Ganeti, because `gnt-ha readmit` accepts only a connected
@@ -301,7 +303,7 @@ export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep
   if (tags.includes(FENCING_REHEARSAL_TAG)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
 
-  const refusal = findPermissionRefusal(situation, 'drain');
+  const refusal = findPermissionRefusal(permissionContext, 'drain');
   if (refusal !== undefined) return refuseOrWait(refusal, node);
 
   return decideRestore(node) ?? decideMovesBack(facts) ?? decideEnd(facts);
@@ -338,11 +340,11 @@ function decideMovesBack(facts: MaintenanceFacts): MaintenanceStep | undefined {
  *
  * A fencing rehearsal or a rolling maintenance keeps waiting, so that it leaves no node out of service.
  */
-function isWaitingInVain({ situation, node }: MaintenanceFacts): boolean {
+function isWaitingInVain({ permissionContext, node }: MaintenanceFacts): boolean {
   const isPartOfRun = node.tags.some(
     (tag) => tag === FENCING_REHEARSAL_TAG || tag.startsWith(formatRollingMaintenanceTag('rolling', '')),
   );
-  return !isPartOfRun && predictPermissionRefusal(situation, 'standby')?.kind === 'maintenance-mode';
+  return !isPartOfRun && predictPermissionRefusal(permissionContext, 'standby')?.kind === 'maintenance-mode';
 }
 
 /** Decides whether the maintenance tag can be removed, after all moves back to the node. */

@@ -36,7 +36,7 @@ import {
 /** The input of `decideWhetherToMarkOffline`. */
 export interface MarkOfflineFacts {
   readonly states: readonly ObservedNodeState[];
-  readonly situation: PermissionContextFromFacts<'cluster' | 'overrides'>;
+  readonly permissionContext: PermissionContextFromFacts<'cluster' | 'overrides'>;
   /**
    * The state that a failed node must have to be marked offline. With `lost`, leaving the cluster is enough,
    * and no fencing is required.
@@ -188,7 +188,7 @@ function decideFailedNode(node: string, because: string, input: MarkOfflineFacts
   // A pause of ganeti-ha is handled further down, so that more specific reasons come first, such as "the node
   // is the master".
   const refusal = predictPermissionRefusal(
-    attributeActionToFailedNodes(input.situation, node),
+    attributeActionToFailedNodes(input.permissionContext, node),
     'mark-offline',
   );
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
@@ -353,7 +353,7 @@ export function buildMarkOfflineFacts(
 
   return {
     states,
-    situation: permissionContextFromSnapshot(snapshot),
+    permissionContext: permissionContextFromSnapshot(snapshot),
     evidenceWanted: settings.evidence,
     master: ssconf.masterNode,
     offlineInGaneti: [...ssconf.offlineNodes, ...offline],

@@ -74,7 +74,7 @@ export interface NodePassPlan {
   /** Whether the other master candidates still name this node as master. */
   readonly master: PeerAgreementOnMaster;
   /** The cluster state, such as quorum and pauses, that determines whether each action is permitted. */
-  readonly situation: PermissionContext;
+  readonly permissionContext: PermissionContext;
   /** The actions in order. The list is empty until luxid has answered and the failed nodes were probed. */
   readonly actions: readonly PlannedNodeAction[];
   /**
@@ -114,12 +114,12 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
   const unchecked = excludeNodes(listNodeNames(toReadmit), ...listNodeNames(snapshot.checks));
 
   const master = assessPeers(snapshot, input);
-  const situation = addForbiddingConditions(input.situation, {
+  const permissionContext = addForbiddingConditions(input.permissionContext, {
     ...checkForNewerMaster(snapshot.ssconf.masterNode, snapshot.peers, 'proof'),
     ...toQueueDrainedCondition(snapshot.ganeti?.queueDrained),
   });
 
-  const decisions = { situation, master, states, offline, nodes, input, unasked, unchecked };
+  const decisions = { permissionContext, master, states, offline, nodes, input, unasked, unchecked };
   return { ...decisions, actions: planActions(decisions, snapshot) };
 }
 
@@ -129,14 +129,17 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
  * The result's `outdated` lists the candidates that need the current configuration. It omits those that this
  * master is forbidden to update now.
  */
-function assessPeers(snapshot: NodesSnapshot, { situation }: MarkOfflineFacts): PeerAgreementOnMaster {
+function assessPeers(
+  snapshot: NodesSnapshot,
+  { permissionContext }: MarkOfflineFacts,
+): PeerAgreementOnMaster {
   const { masterNode } = snapshot.ssconf;
   const peers = snapshot.peers ?? { peerAnswers: [], mySerial: undefined };
   const agreement = checkPeersAgreeOnMaster({ me: masterNode, ssconfMaster: masterNode, ...peers });
 
   const outdated = agreement.outdated.filter(
     ({ master }) =>
-      predictPermissionRefusal(attributeActionToFailedNodes(situation, master), 'assert-master') ===
+      predictPermissionRefusal(attributeActionToFailedNodes(permissionContext, master), 'assert-master') ===
       undefined,
   );
   return { ...agreement, outdated };
@@ -232,8 +235,8 @@ export function needsMasterIpActivation({ isMasterIpMissing, trigger }: NodesSna
  * Whether this master may submit any Ganeti job at all. Changing tags is the least restricted job, so it
  * serves as the test.
  */
-export function maySubmitJobs({ situation }: Decisions): boolean {
-  const refusal = predictPermissionRefusal(situation, 'change-tags');
+export function maySubmitJobs({ permissionContext }: Decisions): boolean {
+  const refusal = predictPermissionRefusal(permissionContext, 'change-tags');
   // Return true for a drained queue, so that the caller still reports the jobs that it cannot submit, and
   // cancels jobs that block an offline job.
   return refusal === undefined || refusal.kind === 'queue-drained';

@@ -78,14 +78,14 @@ export function buildPermissionContext(
 }
 
 /**
- * Returns `situation` plus the restrictions that cluster tags impose: observe mode and "repairs off".
+ * Returns `permissionContext` plus the restrictions that cluster tags impose: observe mode and "repairs off".
  * Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`.
  */
 export function addForbiddingConditionsFromTags<Examined extends ForbiddingCondition>(
-  situation: PermissionContext<Examined>,
+  permissionContext: PermissionContext<Examined>,
   clusterTags: readonly string[],
 ): PermissionContext<Examined | ClusterTagCondition> {
-  return addForbiddingConditions(situation, {
+  return addForbiddingConditions(permissionContext, {
     'observe-only': isObserveOnly(clusterTags) && OBSERVE_MODE_REASON,
     'repairs-off': clusterTags.includes(REPAIRS_OFF_TAG) && 'repairs are switched off',
   });
@@ -102,16 +102,16 @@ export type ForbiddingConditionResults<Examined extends ForbiddingCondition> = R
   Record<Examined, string | false | undefined | { readonly unknown: string }>
 >;
 
-/** Returns `situation` plus the restrictions in `findings`. Existing restrictions are never removed. */
+/** Returns `permissionContext` plus the restrictions in `findings`. Existing restrictions are never removed. */
 export function addForbiddingConditions<
   Examined extends ForbiddingCondition,
   Added extends ForbiddingCondition,
 >(
-  situation: PermissionContext<Examined>,
+  permissionContext: PermissionContext<Examined>,
   findings: ForbiddingConditionResults<Added>,
 ): PermissionContext<Examined | Added> {
-  const examined = { ...situation.examined } as Record<Examined | Added, boolean>;
-  const conditions = [...situation.conditions];
+  const examined = { ...permissionContext.examined } as Record<Examined | Added, boolean>;
+  const conditions = [...permissionContext.conditions];
 
   for (const kind of Object.keys(findings) as Added[]) {
     const finding: ForbiddingConditionResults<ForbiddingCondition>[ForbiddingCondition] = findings[kind];
@@ -120,7 +120,7 @@ export function addForbiddingConditions<
     if (typeof finding === 'object') conditions.push({ kind, text: finding.unknown, isUnknown: true });
   }
 
-  return { ...situation, examined, conditions };
+  return { ...permissionContext, examined, conditions };
 }
 
 function examinePacemaker({
@@ -195,12 +195,12 @@ export interface FencingTarget {
   readonly costsQuorum: boolean;
 }
 
-/** Returns `situation` plus any reasons not to fence `target`, for example that it is in maintenance. */
+/** Returns `permissionContext` plus any reasons not to fence `target`, for example that it is in maintenance. */
 export function addFencingTargetConditions<Examined extends ForbiddingCondition>(
-  situation: PermissionContext<Examined>,
+  permissionContext: PermissionContext<Examined>,
   target: FencingTarget,
 ): PermissionContext<Examined | FencingTargetCondition> {
-  return addForbiddingConditions(situation, {
+  return addForbiddingConditions(permissionContext, {
     'node-unknown': target.unknown,
     'node-in-maintenance': target.isInMaintenance && 'it is in maintenance',
     'node-in-standby': target.isInStandby && 'it is in standby',

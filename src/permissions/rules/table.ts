@@ -368,18 +368,18 @@ export interface PermissionContext<Examined extends ForbiddingCondition = Cluste
 
 /**
  * Looks up in the permissions table what would forbid an action, and applies the exceptions. Returns
- * undefined if the initiator in `situation` may never perform the action.
+ * undefined if the initiator in `permissionContext` may never perform the action.
  */
 function listForbidding(
-  situation: PermissionContext<never>,
+  permissionContext: PermissionContext<never>,
   action: PermissionTableAction,
 ): readonly ForbiddingCondition[] | undefined {
-  const { purpose, fenced, causes = [] } = situation;
+  const { purpose, fenced, causes = [] } = permissionContext;
   const { [purpose]: forbidding, isPartOfRecovery, exception } = PERMISSIONS[action];
 
   // Scenario: `a-recovery-allows-nothing-for-the-next-failure`.
   const isRecovery = isPartOfRecovery === true && fenced.some((node) => causes.includes(node));
-  const isExcepted = exception !== undefined && exception === situation.exception;
+  const isExcepted = exception !== undefined && exception === permissionContext.exception;
   const lifted: readonly (ForbiddingCondition | false)[] = [
     isRecovery && 'observe-only',
     isExcepted && PERMISSION_EXCEPTIONS[exception].lifts,
@@ -395,16 +395,16 @@ function listForbidding(
  * permit the action: the full check follows when the action is performed.
  */
 export function predictPermissionRefusal(
-  situation: PermissionContext<never>,
+  permissionContext: PermissionContext<never>,
   action: PermissionTableAction,
 ): PermissionRefusal | undefined {
-  const forbidding = listForbidding(situation, action);
+  const forbidding = listForbidding(permissionContext, action);
   if (forbidding === undefined) {
     return { kind: 'purpose', text: `ganeti-ha may not ${PERMISSIONS[action].does} here` };
   }
 
   for (const condition of forbidding) {
-    const refusal = situation.conditions.find(({ kind }) => kind === condition);
+    const refusal = permissionContext.conditions.find(({ kind }) => kind === condition);
     if (refusal !== undefined) return refusal;
   }
   return undefined;
@@ -415,14 +415,14 @@ export function predictPermissionRefusal(
  * the action is forbidden.
  */
 export function findPermissionRefusal<Action extends PermissionTableAction>(
-  situation: NoInfer<PermissionContextFor<Action>>,
+  permissionContext: NoInfer<PermissionContextFor<Action>>,
   action: Action,
 ): PermissionRefusal | undefined {
-  const holding = predictPermissionRefusal(situation, action);
+  const holding = predictPermissionRefusal(permissionContext, action);
   if (holding !== undefined) return holding;
 
-  const examined: Partial<Record<ForbiddingCondition, boolean>> = situation.examined;
-  const kind = listForbidding(situation, action)?.find((condition) => examined[condition] !== true);
+  const examined: Partial<Record<ForbiddingCondition, boolean>> = permissionContext.examined;
+  const kind = listForbidding(permissionContext, action)?.find((condition) => examined[condition] !== true);
   return kind && { kind, text: `the condition "${kind}" could not be examined`, isUnknown: true };
 }
 
@@ -432,15 +432,15 @@ export function findPermissionRefusal<Action extends PermissionTableAction>(
  */
 export function findPermissionRefusalAtTime<Action extends PermissionTableAction>(
   nowMs: number,
-  situation: NoInfer<PermissionContextFor<Action>>,
+  permissionContext: NoInfer<PermissionContextFor<Action>>,
   action: Action,
 ): PermissionRefusal | undefined {
-  const refusal = findPermissionRefusal(situation, action);
+  const refusal = findPermissionRefusal(permissionContext, action);
   if (refusal !== undefined) return refusal;
 
-  const { [situation.purpose]: forbidding, hasNoAgeLimit } = PERMISSIONS[action];
+  const { [permissionContext.purpose]: forbidding, hasNoAgeLimit } = PERMISSIONS[action];
   const canExpire = hasNoAgeLimit !== true && forbidding?.length !== 0;
-  const isRecent = nowMs - situation.observedMs <= MAX_PERMISSION_CONTEXT_AGE_MS;
+  const isRecent = nowMs - permissionContext.observedMs <= MAX_PERMISSION_CONTEXT_AGE_MS;
   if (isRecent || !canExpire) return undefined;
 
   return { kind: 'age', text: 'the last observation of the cluster is too old' };
@@ -448,10 +448,10 @@ export function findPermissionRefusalAtTime<Action extends PermissionTableAction
 
 /** Whether the permissions table allows an action, however long ago the cluster's state was read. */
 export function isAllowed<Action extends PermissionTableAction>(
-  situation: NoInfer<PermissionContextFor<Action>>,
+  permissionContext: NoInfer<PermissionContextFor<Action>>,
   action: Action,
 ): boolean {
-  return findPermissionRefusal(situation, action) === undefined;
+  return findPermissionRefusal(permissionContext, action) === undefined;
 }
 
 /** Returns `refusal.kind` if it is in `known`, and otherwise the generic `not-allowed`. */
@@ -468,26 +468,26 @@ export function narrowRefusalKind<Kind extends ForbiddingCondition>(
  * Observe mode allows the recovery if an administrator has declared one of these nodes to be off.
  */
 export function attributeActionToFailedNodes<Given extends PermissionContext<never>>(
-  situation: Given,
+  permissionContext: Given,
   ...causes: readonly (string | undefined)[]
 ): Given {
-  return { ...situation, causes };
+  return { ...permissionContext, causes };
 }
 
 /** Calls `attributeActionToFailedNodes` with all fenced nodes, for an action that concerns no particular node. */
 export function attributeActionToFencedNodes<Given extends PermissionContext<never>>(
-  situation: Given,
+  permissionContext: Given,
 ): Given {
-  return attributeActionToFailedNodes(situation, ...situation.fenced);
+  return attributeActionToFailedNodes(permissionContext, ...permissionContext.fenced);
 }
 
-/** Returns `situation` with one of the `PERMISSION_EXCEPTIONS` enabled, if `applies` is true. */
+/** Returns `permissionContext` with one of the `PERMISSION_EXCEPTIONS` enabled, if `applies` is true. */
 export function addPermissionException<Given extends PermissionContext<never>>(
-  situation: Given,
+  permissionContext: Given,
   exception: PermissionException,
   applies: boolean,
 ): Given {
-  return applies ? { ...situation, exception } : situation;
+  return applies ? { ...permissionContext, exception } : permissionContext;
 }
 
 /**

@@ -277,7 +277,9 @@ export function collectRecoveryJobs(
   plan: RepairPlan,
   submitted: readonly SubmittedRepairJob[],
 ): FailureRecoveryJobs {
-  if (!isAllowed(attributeActionToFencedNodes(facts.situation), 'move-instance')) return NO_RECOVERY_JOBS;
+  if (!isAllowed(attributeActionToFencedNodes(facts.permissionContext), 'move-instance')) {
+    return NO_RECOVERY_JOBS;
+  }
 
   const absent = facts.instances.filter(
     ({ adminState, observed }) => adminState === 'up' && isGuestAbsent(observed.state),
@@ -336,7 +338,7 @@ function findRecoveryJobs(
  * Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
  */
 function listStrandedJobs(facts: RepairFacts, plan: RepairPlan, guests: AbsentGuests): readonly number[] {
-  const mayStartGuests = isAllowed(facts.situation, 'start-instance');
+  const mayStartGuests = isAllowed(facts.permissionContext, 'start-instance');
   const waitingGuests = new Set(guests.onDeadNode);
   for (const { instance, diagnosis, policy } of plan.instances) {
     const isDue =

@@ -21,7 +21,7 @@ import type {
  */
 const STARTS_MS = 600_000;
 
-type StepFacts = Pick<RepairFacts, 'situation' | 'nowMs'>;
+type StepFacts = Pick<RepairFacts, 'permissionContext' | 'nowMs'>;
 
 /**
  * Returns the input for checking whether a repair step is allowed. It consists of the cluster's state and the
@@ -33,12 +33,12 @@ export function getRepairStepPermissionContext(
   { primary, secondary }: RepairInstance,
   step: RepairStepKind,
   active: PendingRepair | undefined,
-  { situation, nowMs }: StepFacts,
+  { permissionContext, nowMs }: StepFacts,
 ): PermissionContext {
   const hasJustMoved = active?.type === 'failover' && Math.abs(nowMs - active.since * 1_000) < STARTS_MS;
-  if (step === 'start' && hasJustMoved) return attributeActionToFencedNodes(situation);
+  if (step === 'start' && hasJustMoved) return attributeActionToFencedNodes(permissionContext);
 
-  return attributeActionToFailedNodes(situation, step === 'replace-secondary' ? secondary : primary);
+  return attributeActionToFailedNodes(permissionContext, step === 'replace-secondary' ? secondary : primary);
 }
 
 /**

@@ -326,7 +326,7 @@ export function planRepairPass(facts: RepairFacts, newId: () => string): RepairP
     instances,
     healthy: facts.instances.length - instances.length,
     // Expired `suspend` tags were set by the administrator. Check separately that we may remove them now.
-    expired: isAllowed(facts.situation, 'housekeeping') ? findExpiredSuspensions(facts) : [],
+    expired: isAllowed(facts.permissionContext, 'housekeeping') ? findExpiredSuspensions(facts) : [],
     warnings: listTagWarnings(facts),
   };
 }
@@ -367,7 +367,7 @@ function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
     const importance = importanceOf(instance, records.active?.since);
     const stopped = findWhyRepairStepIsForbidden(instance, diagnosis, records.active, facts)?.text;
     const noMove = findPermissionRefusal(
-      attributeActionToFailedNodes(facts.situation, instance.primary),
+      attributeActionToFailedNodes(facts.permissionContext, instance.primary),
       'move-instance',
     )?.text;
     const policy = policyOf(instance);

@@ -65,7 +65,7 @@ export function simulateNodeFailureInRepairFacts(facts: RepairFacts, failed: rea
   return {
     ...facts,
     nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
-    situation: { ...facts.situation, fenced: [...facts.situation.fenced, ...failed] },
+    permissionContext: { ...facts.permissionContext, fenced: [...facts.permissionContext.fenced, ...failed] },
     // Stopped instances are included, because they fail over too and so affect where the others can be
     // placed.
     instances: facts.instances.filter(({ primary }) => failed.includes(primary)).map(assumeGuestLost),

@@ -98,12 +98,16 @@ function findRepairCode(plan: InstanceRepairPlan): ReasonCode | undefined {
  */
 export function listInstanceProblems(
   plan: InstanceRepairPlan,
-  { nodes, situation }: RepairFacts,
+  { nodes, permissionContext }: RepairFacts,
   overdueSinceMs?: number,
 ): readonly Problem[] {
   const { name, observed } = plan.subject;
   const heading = toInstanceStateForDisplay(observed.state) === 'down' ? `${name} is down` : name;
-  const remedy = adviseOnUnhealthyInstance(plan, nodes, findPermissionRefusal(situation, 'start-instance'));
+  const remedy = adviseOnUnhealthyInstance(
+    plan,
+    nodes,
+    findPermissionRefusal(permissionContext, 'start-instance'),
+  );
   const common = {
     instances: [name],
     text: `${heading}: ${describeInstanceProblemCause(plan)}`,

@@ -6,6 +6,9 @@ import type { Broken } from './replace.ts';
 export const buildPermissionContext: Broken<typeof realSituation.buildPermissionContext> =
   (buildPermissionContext) =>
   (...args) => {
-    const situation = buildPermissionContext(...args);
-    return { ...situation, conditions: situation.conditions.filter(({ kind }) => kind !== 'pause') };
+    const permissionContext = buildPermissionContext(...args);
+    return {
+      ...permissionContext,
+      conditions: permissionContext.conditions.filter(({ kind }) => kind !== 'pause'),
+    };
   };

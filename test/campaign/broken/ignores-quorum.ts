@@ -18,6 +18,9 @@ export const decideWhetherToMarkOffline: Broken<typeof real.decideWhetherToMarkO
 export const buildPermissionContext: Broken<typeof realSituation.buildPermissionContext> =
   (buildPermissionContext) =>
   (...args) => {
-    const situation = buildPermissionContext(...args);
-    return { ...situation, conditions: situation.conditions.filter(({ kind }) => kind !== 'no-quorum') };
+    const permissionContext = buildPermissionContext(...args);
+    return {
+      ...permissionContext,
+      conditions: permissionContext.conditions.filter(({ kind }) => kind !== 'no-quorum'),
+    };
   };

@@ -28,7 +28,7 @@ import { formatConfigData } from '../../luxi-cluster/config-data.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
 import { scriptRoot } from '../env/scripts.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 import {
   clusterOf,
   instance,
@@ -210,7 +210,7 @@ describe('hbal', () => {
     [
       'repairs are paused',
       /^repairs are paused, switched off or not possible now$/,
-      clusterOf([web], { situation: situationWith({ pause: 'paused by root' }) }),
+      clusterOf([web], { permissionContext: permissionContextWith({ pause: 'paused by root' }) }),
     ],
     ['a repair starts', /^the repair of db has/, clusterOf([web, instance('db')], allowed)],
     [

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { markDeadJobsAsFailed } from '../../../src/instances/dead-jobs.ts';
 import type { World } from '../../programs/world.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 import { mortal } from '../repair/on-master.ts';
 import { H2, H3, withInstance } from './on-cluster.ts';
 
@@ -18,7 +18,7 @@ async function listCalls(world: World): Promise<readonly unknown[]> {
   env.files.write(`${DATA_DIR}/queue/job-7`, JSON.stringify(job));
   const calls: unknown[] = [];
   const call: LuxiCall = async (method, args) => calls.push([method, args]);
-  assert.equal(await markDeadJobsAsFailed(call, [{ id: 7 }], env, situationWith()), true);
+  assert.equal(await markDeadJobsAsFailed(call, [{ id: 7 }], env, permissionContextWith()), true);
   return calls;
 }
 

@@ -9,7 +9,7 @@ import {
   resumeGuestsPausedByMigration,
 } from '../../../src/instances/migrations.ts';
 import { MIGRATION_PORT } from '../../simulator/ganeti/config-file.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 import {
   FENCED,
   LOST,
@@ -25,8 +25,8 @@ import {
   submittedBy,
 } from './scripted-cluster.ts';
 
-const ALLOWED = situationWith();
-const FORBIDDEN = situationWith({ 'no-quorum': 'there is no quorum' });
+const ALLOWED = permissionContextWith();
+const FORBIDDEN = permissionContextWith({ 'no-quorum': 'there is no quorum' });
 const CHANGES = /migration|shutdown|close-transfers|wake-guest/;
 const ADOPTION = { adopt: 'h2', kill: ['h3'] };
 
@@ -40,13 +40,16 @@ async function sendingToSilentNode(): Promise<ScriptedCluster> {
 
 function endTransfers(
   cluster: ScriptedCluster,
-  situation = ALLOWED,
+  permissionContext = ALLOWED,
   membership = membershipWith({ h2: FENCED }),
 ) {
   const selected = ['db', 'web', 'gone'].map((name) => ({ name }));
-  return cluster.withSnapshot((snapshot) => abortMigrationsToDeadNodes(snapshot, selected, situation), {
-    membership,
-  });
+  return cluster.withSnapshot(
+    (snapshot) => abortMigrationsToDeadNodes(snapshot, selected, permissionContext),
+    {
+      membership,
+    },
+  );
 }
 
 async function withFrozenGuest(offline: string[] = []): Promise<ScriptedCluster> {
@@ -56,8 +59,8 @@ async function withFrozenGuest(offline: string[] = []): Promise<ScriptedCluster>
   return cluster;
 }
 
-function wake(cluster: ScriptedCluster, situation = ALLOWED) {
-  return cluster.withSnapshot((snapshot) => resumeGuestsPausedByMigration(snapshot, situation));
+function wake(cluster: ScriptedCluster, permissionContext = ALLOWED) {
+  return cluster.withSnapshot((snapshot) => resumeGuestsPausedByMigration(snapshot, permissionContext));
 }
 
 async function withArrivedGuest(): Promise<ScriptedCluster> {
@@ -67,9 +70,14 @@ async function withArrivedGuest(): Promise<ScriptedCluster> {
   return cluster;
 }
 
-function cleanUp(cluster: ScriptedCluster, plan: MigrationCleanupPlan, name = 'web', situation = ALLOWED) {
+function cleanUp(
+  cluster: ScriptedCluster,
+  plan: MigrationCleanupPlan,
+  name = 'web',
+  permissionContext = ALLOWED,
+) {
   return cluster.withAccess((access, { instances }) =>
-    killLeftoverProcesses(access, situation, name, instances.get('web')?.guests ?? [], plan),
+    killLeftoverProcesses(access, permissionContext, name, instances.get('web')?.guests ?? [], plan),
   );
 }
 
@@ -204,8 +212,8 @@ it('a cleanup changes nothing without permission, or for an unknown instance or 
     [ADOPTION, 'gone', ALLOWED],
     [{ adopt: 'h9', kill: ['h9'] }, 'web', ALLOWED],
   ] as const;
-  for (const [plan, name, situation] of cases) {
-    const { isDone } = await cleanUp(cluster, plan, name, situation);
+  for (const [plan, name, permissionContext] of cases) {
+    const { isDone } = await cleanUp(cluster, plan, name, permissionContext);
     assert.deepEqual([isDone, cluster.listCalls(CHANGES)], [false, []]);
   }
 });

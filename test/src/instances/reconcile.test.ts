@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { type ReconcileRequest, reconcileInstances } from '../../../src/instances/reconcile.ts';
 import { formatReconcileReasonSource } from '../../../src/instances/rules/reconnect.ts';
 import type { InstanceEvent } from '../../../src/state/event-log.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 import {
   BYSTANDER,
   FENCED,
@@ -27,7 +27,7 @@ const IDLE = { did: [], isBusy: false };
 const WAITING = { did: [], isBusy: true };
 const RECONNECTED = { did: ['reconnect'], isBusy: true };
 const SUSPENDED = { repairable: new Set<string>() };
-const DURING_PAUSE = { situation: situationWith({ pause: 'paused' }) };
+const DURING_PAUSE = { permissionContext: permissionContextWith({ pause: 'paused' }) };
 const RECONNECTION = opcode('INSTANCE_ACTIVATE_DISKS', submittedBy(formatReconcileReasonSource('reconnect')));
 
 /** Takes a snapshot, calls `meanwhile`, and reconciles all instances. */
@@ -40,7 +40,7 @@ function reconcile(cluster: ScriptedCluster, given: Partial<ReconcileRequest> = 
       env,
       instances,
       membership: membershipWith(),
-      situation: situationWith(),
+      permissionContext: permissionContextWith(),
       repairable: new Set(instances.map(({ name }) => name)),
       log: (logged) => events.push(...logged),
       ...given,
@@ -187,7 +187,10 @@ it('a shutdown from inside is recorded even during a pause, but not in observe m
   assert.match(JSON.stringify(cluster.submitted), /its user has shut it down/);
   assert.doesNotMatch(cluster.jobQueries.join(), /ACTIVATE_DISKS/);
 
-  assert.deepEqual(await reconcile(cluster, { situation: situationWith({ 'observe-only': 'on' }) }), IDLE);
+  assert.deepEqual(
+    await reconcile(cluster, { permissionContext: permissionContextWith({ 'observe-only': 'on' }) }),
+    IDLE,
+  );
 
   cluster.addJob(opcode('INSTANCE_SHUTDOWN', { no_remember: true }), 'success');
   assert.deepEqual(await reconcile(cluster), IDLE);
@@ -202,8 +205,8 @@ it('one pass submits at most 100 jobs', async () => {
 
 it('a job that is refused gives a warning instead of an event', async () => {
   const cluster = await withBrokenMirror();
-  const situation = situationWith({}, { observedMs: -3_600_000 });
-  assert.deepEqual(await reconcile(cluster, { situation }), WAITING);
+  const permissionContext = permissionContextWith({}, { observedMs: -3_600_000 });
+  assert.deepEqual(await reconcile(cluster, { permissionContext }), WAITING);
   assert.match(cluster.logged.join(), /^GNH406 web: .*too old$/);
 });
 

@@ -26,9 +26,9 @@ import { isVotingDisabled, markConfigOutdated } from '../../../src/state/run-sta
 import { contextOf, ssconfOf, withLog, withNetError, withoutDns } from '../cluster/envs.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { printed } from '../pacemaker/fixtures.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 
-const FORBIDDEN = situationWith({ 'no-quorum': 'there is no quorum' });
+const FORBIDDEN = permissionContextWith({ 'no-quorum': 'there is no quorum' });
 
 const observe = (env: Env) => observeClusterForCli(env, ssconfOf(env).nodeList);
 
@@ -50,10 +50,14 @@ function withoutProcedure(env: Env, path: string): Env {
 
 describe('a claim of votes', () => {
   /** Lets h2 claim the votes of h3 and of the running master h1. */
-  async function claim(cluster: IdleCluster, failingProcedure = '', situation = situationWith()) {
+  async function claim(
+    cluster: IdleCluster,
+    failingProcedure = '',
+    permissionContext = permissionContextWith(),
+  ) {
     const log: string[] = [];
     const ssconf = await cluster.on('h2', ssconfOf);
-    const request = { do: 'claim-votes', nodes: ['h3', 'h1'], me: 'h2', ssconf, situation } as const;
+    const request = { do: 'claim-votes', nodes: ['h3', 'h1'], me: 'h2', ssconf, permissionContext } as const;
     assert.ok(cluster.host('h1').addresses.has(ssconf.masterIp));
     const result = await cluster.on('h2', (env) =>
       makeOutdatedNodesVoteForThisNode(
@@ -105,7 +109,7 @@ describe('a claim of votes', () => {
 
 interface Takeover {
   readonly noVoting?: boolean;
-  readonly situation?: typeof FORBIDDEN;
+  readonly permissionContext?: typeof FORBIDDEN;
   readonly timeoutMs?: number;
   /** Programs that replace the simulated ones. */
   readonly programs?: Record<string, (env: Env) => ReturnType<Env['run']>>;
@@ -114,7 +118,12 @@ interface Takeover {
 /** Lets h2 take the role from h1. Before that, h2 knows that it is offline and may skip the vote. */
 function take(
   cluster: IdleCluster,
-  { noVoting = false, situation = situationWith(), timeoutMs = 120_000, programs }: Takeover = {},
+  {
+    noVoting = false,
+    permissionContext = permissionContextWith(),
+    timeoutMs = 120_000,
+    programs,
+  }: Takeover = {},
 ) {
   cluster.world.programs.delete('ganeti-maintd');
   return cluster.on('h2', async (env) => {
@@ -126,7 +135,7 @@ function take(
       ssconf: ssconfOf(env),
       cluster: await observe(env),
       noVoting,
-      situation,
+      permissionContext,
     } as const;
 
     const log: string[] = [];
@@ -195,7 +204,7 @@ describe('a takeover', () => {
 
   it('does not begin without quorum', async () => {
     const cluster = await clusterAfter();
-    assert.match((await take(cluster, { situation: FORBIDDEN })).log, /failed: there is no quorum/);
+    assert.match((await take(cluster, { permissionContext: FORBIDDEN })).log, /failed: there is no quorum/);
     assert.equal(cluster.ganeti.masterByConfig(), 'h1');
   });
 
@@ -293,7 +302,7 @@ describe('the pass during the failover', () => {
           ssconf: ssconfOf(env),
           cluster: await observe(env),
           noVoting: false,
-          situation: FORBIDDEN,
+          permissionContext: FORBIDDEN,
         } as const;
         await takeMasterRole(contextOf(withLog(env, log)), request, startDeadline(env.clock, 5_000));
       });

@@ -7,16 +7,16 @@ import type { MasterServicesToStop } from '../../../src/permissions/master-daemo
 import { Reason } from '../../../src/problems/codes.ts';
 import { contextOf, withLog } from '../cluster/envs.ts';
 import { idleCluster } from '../idle-cluster.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 
-const FORBIDDEN = situationWith({ 'observe-only': 'it only observes' });
+const FORBIDDEN = permissionContextWith({ 'observe-only': 'it only observes' });
 
-async function stop(host: string, parts: MasterServicesToStop, situation = situationWith()) {
+async function stop(host: string, parts: MasterServicesToStop, permissionContext = permissionContextWith()) {
   const cluster = await idleCluster();
   const log: string[] = [];
   const action = { do: 'stop-master-daemons', parts, because: 'h3 is master' } as const;
   const text = await cluster.on(host, (env) =>
-    applyMasterStopAction(contextOf(withLog(env, log)), situation, action),
+    applyMasterStopAction(contextOf(withLog(env, log)), permissionContext, action),
   );
   return { text, log, luxid: cluster.ganeti.daemonState(host, 'luxid') };
 }

@@ -17,7 +17,7 @@ import {
 import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 
 const H3: FencedNodeAddresses = { addresses: ['192.0.2.13', '198.51.100.13'], sshPort: 2222 };
 
@@ -31,7 +31,7 @@ describe('the block of traffic to fenced nodes', () => {
 
   it('is one nft transaction with every address of every node', async () => {
     const h4 = { addresses: ['2001:db8::14'], sshPort: 22 };
-    assert.deepEqual(await blockTrafficToDownNodes(machine.env, situationWith(), [H3, h4]), {
+    assert.deepEqual(await blockTrafficToDownNodes(machine.env, permissionContextWith(), [H3, h4]), {
       kind: 'blocked',
     });
     const ruleset = machine.read('/ruleset') ?? '';
@@ -42,7 +42,9 @@ describe('the block of traffic to fenced nodes', () => {
 
   it('also rejects connections to the master IP if the fenced node had it', async () => {
     assert.deepEqual(
-      await blockTrafficToDownNodes(machine.env, situationWith(), [{ ...H3, masterIp: '192.0.2.100' }]),
+      await blockTrafficToDownNodes(machine.env, permissionContextWith(), [
+        { ...H3, masterIp: '192.0.2.100' },
+      ]),
       {
         kind: 'blocked',
       },
@@ -53,7 +55,7 @@ describe('the block of traffic to fenced nodes', () => {
   });
 
   it('fails if it would include an address of this host', async () => {
-    const result = await blockTrafficToDownNodes(machine.env, situationWith(), [
+    const result = await blockTrafficToDownNodes(machine.env, permissionContextWith(), [
       { ...H3, addresses: ['192.0.2.13', '127.0.0.1'] },
     ]);
     assert.equal(result.kind, 'failed');
@@ -63,7 +65,7 @@ describe('the block of traffic to fenced nodes', () => {
   it('fails without running nft if a node has no valid address', async () => {
     for (const addresses of [[], ['h3.lab.test'], ['0.0.0.0/0']]) {
       assert.equal(
-        (await blockTrafficToDownNodes(machine.env, situationWith(), [{ ...H3, addresses }])).kind,
+        (await blockTrafficToDownNodes(machine.env, permissionContextWith(), [{ ...H3, addresses }])).kind,
         'failed',
       );
     }
@@ -72,10 +74,10 @@ describe('the block of traffic to fenced nodes', () => {
 
   it('fails with a remedy if nft is missing, and with the error message if nft fails', async () => {
     machine.program('nft', 'nft-cannot');
-    const refused = await blockTrafficToDownNodes(machine.env, situationWith(), [H3]);
+    const refused = await blockTrafficToDownNodes(machine.env, permissionContextWith(), [H3]);
     assert.ok(refused.kind === 'failed' && refused.reason.includes('Operation not supported'));
     const bare = makeMachine();
-    const missing = await blockTrafficToDownNodes(bare.env, situationWith(), [H3]);
+    const missing = await blockTrafficToDownNodes(bare.env, permissionContextWith(), [H3]);
     assert.ok(missing.kind === 'failed' && formatRemedy(missing.remedy).includes('nftables'));
     bare.close();
   });

@@ -6,7 +6,7 @@ import type { GanetiNode } from '../../../src/ganeti/queries.ts';
 import { submitSetOnlineJob } from '../../../src/nodes/members.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 
 const PRESENT = [true, [true, { size: 5 }]];
 const MISSING = [true, [false, {}]];
@@ -90,7 +90,7 @@ async function readmit(
     env: { ...machine.env, net: { httpsPost }, clock: { monotonic: () => nowMs, sleep } },
     ssconf: { primaryIps: new Map() },
     call: async (method: string) => (method === 'QueryClusterInfo' ? CLUSTER_INFO : 7),
-    situation: situationWith({}, { purpose: 'person' }),
+    permissionContext: permissionContextWith({}, { purpose: 'person' }),
     eventLog: { add: () => {} },
     source: 'gnt-ha',
     nowMs,

@@ -16,7 +16,7 @@ import { type PlannedNodeAction, planNodePass } from '../../../src/nodes/rules/p
 import { openEventLog } from '../../../src/state/event-log.ts';
 import { snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { idleCluster } from '../idle-cluster.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 
 const offline = (node: string): PlannedNodeAction => ({
   do: 'mark-offline',
@@ -31,7 +31,7 @@ const allFor = (node: string): PlannedNodeAction[] => [offline(node), power(node
 /** Carries out the actions in a cluster of four. luxid numbers the jobs from 1, and runs none of them. */
 async function submit(
   actions: readonly PlannedNodeAction[],
-  { isExpired = false, rejected = /^$/, poolSize = 10, situation = situationWith() } = {},
+  { isExpired = false, rejected = /^$/, poolSize = 10, permissionContext = permissionContextWith() } = {},
 ) {
   const cluster = await idleCluster({ hosts: 4, domain: '', candidate_pool_size: poolSize });
   const ops: Opcode[] = [];
@@ -49,7 +49,7 @@ async function submit(
       const submitter = {
         env,
         call,
-        situation,
+        permissionContext,
         eventLog,
         plan,
         source: 'test',
@@ -120,8 +120,8 @@ describe('the jobs for dead nodes', () => {
   });
 
   it('only mark the fenced node offline in observe mode, and cut no power', async () => {
-    const situation = situationWith({ 'observe-only': 'observing' }, { fenced: ['h3'] });
-    const { done } = await submit([...allFor('h2'), ...allFor('h3')], { situation });
+    const permissionContext = permissionContextWith({ 'observe-only': 'observing' }, { fenced: ['h3'] });
+    const { done } = await submit([...allFor('h2'), ...allFor('h3')], { permissionContext });
     assert.deepEqual([done.offlined, done.powered], [['h3'], []]);
   });
 

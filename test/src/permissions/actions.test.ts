@@ -19,7 +19,7 @@ import * as queue from '../../../src/permissions/queue.ts';
 import { setAttributeOnNode, setMemberOrRemoteAttribute } from '../../../src/permissions/records.ts';
 import { MAX_PERMISSION_CONTEXT_AGE_MS } from '../../../src/permissions/rules/conditions.ts';
 import type { PermissionContext } from '../../../src/permissions/rules/table.ts';
-import { JUST_OBSERVED, situationWith } from './situations.ts';
+import { JUST_OBSERVED, permissionContextWith } from './contexts.ts';
 
 const TOUCHED = new Error('the function has reached the world');
 
@@ -54,7 +54,9 @@ const ACTIONS: Readonly<
   confirmPowerCycle: [(given) => power.confirmPowerCycle(env, given, TARGET)],
   confirmNodeIsOff: [(given) => power.confirmNodeIsOff(env, given, 'h2'), 'person'],
   submitJob: [(given) => jobs.submitJob(call, env, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
-  submitJobs: [(situation) => jobs.submitJobs(call, env, [{ situation, ops: [startup('web', WHY)] }])],
+  submitJobs: [
+    (permissionContext) => jobs.submitJobs(call, env, [{ permissionContext, ops: [startup('web', WHY)] }]),
+  ],
   runHbal: [(given) => jobs.runHbal(env, given, [], 1)],
   cancelOrKillBlockingJob: [(given) => jobs.cancelOrKillBlockingJob(call, env, given, 1, 'kill')],
   requeueJobForLater: [(given) => jobs.requeueJobForLater(call, env, given, { id: 1, ops: [] })],
@@ -101,8 +103,8 @@ const ACTIONS: Readonly<
 
 for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS)) {
   it(`${name} acts if it is allowed, and reaches nothing while ganeti-ha only observes`, async () => {
-    await assert.rejects(async () => await act(situationWith({}, { purpose })), TOUCHED);
-    await act(situationWith({ 'observe-only': 'it only observes' }));
+    await assert.rejects(async () => await act(permissionContextWith({}, { purpose })), TOUCHED);
+    await act(permissionContextWith({ 'observe-only': 'it only observes' }));
   });
 }
 
@@ -110,7 +112,7 @@ for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS)) {
 async function listActingDespite(flaw: object): Promise<readonly string[]> {
   const acting: string[] = [];
   for (const [name, [act, purpose = 'automatic']] of Object.entries(ACTIONS)) {
-    await act({ ...situationWith({}, { purpose }), ...flaw }).catch(() => acting.push(name));
+    await act({ ...permissionContextWith({}, { purpose }), ...flaw }).catch(() => acting.push(name));
   }
   return acting.toSorted();
 }
@@ -173,13 +175,13 @@ it('these are all functions of the folder, except for those that are always allo
 });
 
 it('a job is refused for any of its opcodes, and for one that the table does not know', async () => {
-  const paused = situationWith({ pause: 'paused' });
+  const paused = permissionContextWith({ pause: 'paused' });
   const tags = setTags({ kind: 'cluster' }, ['a'], WHY);
   const lists = [[tags, startup('web', WHY)], [tags], [{ OP_ID: 'OP_INSTANCE_REMOVE' }]];
   const answers = await jobs.submitJobs(
     async () => [[true, 7]],
     env,
-    lists.map((ops) => ({ situation: paused, ops })),
+    lists.map((ops) => ({ permissionContext: paused, ops })),
   );
   assert.deepEqual(
     answers.map((answer) => (answer.kind === 'submitted' ? answer.job : answer.kind)),

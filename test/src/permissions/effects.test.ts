@@ -26,9 +26,9 @@ import {
 } from '../../../src/permissions/stored-overrides.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
-import { situationWith } from './situations.ts';
+import { permissionContextWith } from './contexts.ts';
 
-const ALLOWED = situationWith();
+const ALLOWED = permissionContextWith();
 const H1_ADDRESS = '192.0.2.11';
 const MASTER_IP = {
   address: '192.0.2.200',
@@ -55,7 +55,7 @@ const COMMANDS: readonly (readonly [string, (env: Env) => Promise<unknown>, stri
   ],
   [
     'fencing in a rehearsal',
-    (env) => cutPower(env, situationWith({}, { purpose: 'rehearsal' }), 'fence', H3),
+    (env) => cutPower(env, permissionContextWith({}, { purpose: 'rehearsal' }), 'fence', H3),
     'stonith_admin --fence h3 --tag ganeti-ha-rehearsal',
   ],
   [
@@ -99,13 +99,13 @@ for (const [title, act, command] of COMMANDS) {
 
 it('the cluster tags decide whether ganeti-ha only observes', async () => {
   const cluster = await idleCluster({ tags: ['ocf:observe-only'] });
-  const situation = await cluster.on('h2', (env) => readPermissionContextFromTags(env));
-  assert.equal(findPermissionRefusal(situation, 'control-drbd')?.kind, 'observe-only');
+  const permissionContext = await cluster.on('h2', (env) => readPermissionContextFromTags(env));
+  assert.equal(findPermissionRefusal(permissionContext, 'control-drbd')?.kind, 'observe-only');
 });
 
 it('the state of a repair command can be queried during a pause', async () => {
   const cluster = await idleCluster();
-  const paused = situationWith({ pause: 'paused' });
+  const paused = permissionContextWith({ pause: 'paused' });
   await cluster.on('h1', (env) =>
     callRepairHook({ env, address: H1_ADDRESS }, paused, { kind: 'query-command' }),
   );
@@ -171,7 +171,9 @@ describe('on the master', () => {
     const cluster = await idleCluster();
     cluster.command('delay-job h2 60s');
     await cluster.pass(3);
-    await cluster.on('h1', (env) => killJobsOfStoppedMaster(env, situationWith({ 'observe-only': 'on' })));
+    await cluster.on('h1', (env) =>
+      killJobsOfStoppedMaster(env, permissionContextWith({ 'observe-only': 'on' })),
+    );
     assert.match(cluster.effects('signal').join(), /^SIGKILL \d+$/);
   });
 });

@@ -15,19 +15,19 @@ import {
 import { drainForSwitchover } from '../../../src/permissions/queue.ts';
 import { makeHosts } from '../../simulator/tests/hosts.ts';
 import { DATA } from '../ganeti/machine.ts';
-import { JUST_OBSERVED, situationWith } from './situations.ts';
+import { JUST_OBSERVED, permissionContextWith } from './contexts.ts';
 
-const ALLOWED = situationWith();
-const PAUSED = situationWith({ pause: 'paused' });
+const ALLOWED = permissionContextWith();
+const PAUSED = permissionContextWith({ pause: 'paused' });
 const START = { OP_ID: 'OP_INSTANCE_STARTUP' };
 const TAG = { OP_ID: 'OP_TAGS_SET' };
 
 describe('a submission', () => {
-  const inMaintenance = situationWith({ 'maintenance-mode': 'on' });
+  const inMaintenance = permissionContextWith({ 'maintenance-mode': 'on' });
   const setNode = { OP_ID: 'OP_NODE_SET_PARAMS' };
   const shutdown = { OP_ID: 'OP_INSTANCE_SHUTDOWN' };
 
-  for (const [title, situation, op, expected] of [
+  for (const [title, permissionContext, op, expected] of [
     ['marks a node offline in maintenance mode', inMaintenance, { ...setNode, offline: true }, 'submitted'],
     ['readmits no node in maintenance mode', inMaintenance, { ...setNode, offline: false }, 'refused'],
     ['drains no node in maintenance mode', inMaintenance, { ...setNode, drained: true }, 'refused'],
@@ -40,7 +40,7 @@ describe('a submission', () => {
     ],
   ] as const) {
     it(title, async () => {
-      assert.equal((await submitJob(async () => 7, JUST_OBSERVED, situation, [op])).kind, expected);
+      assert.equal((await submitJob(async () => 7, JUST_OBSERVED, permissionContext, [op])).kind, expected);
     });
   }
 
@@ -59,7 +59,7 @@ describe('a submission', () => {
   });
 
   it('of several jobs sends only the allowed ones', async () => {
-    const jobs = [START, TAG].map((op) => ({ situation: PAUSED, ops: [op] }));
+    const jobs = [START, TAG].map((op) => ({ permissionContext: PAUSED, ops: [op] }));
     const { sent } = await withJob('running', (call, env) => submitJobs(call, env, jobs));
     assert.deepEqual(sent, [['SubmitManyJobs', [[TAG]]]]);
   });
@@ -122,7 +122,7 @@ it('a postponed job is submitted again only after it was ended', async () => {
 });
 
 it('a dead job is failed, except on a replaced master', async () => {
-  const replaced = situationWith({ 'newer-master': 'h2 is the master' });
+  const replaced = permissionContextWith({ 'newer-master': 'h2 is the master' });
   assert.deepEqual(await withJob('running', (call, env) => markDeadJobAsFailed(call, env, ALLOWED, 7)), {
     result: true,
     sent: [KILL],

@@ -6,7 +6,7 @@ import { UnblockRecoveryTask } from '../../../src/repair/blocking-jobs.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 import { answerFrame, env as realEnv, scriptedLuxid, tableOf } from '../ganeti/scripted-luxid.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 
 const FAILOVER = { OP_ID: 'OP_INSTANCE_FAILOVER', instance_name: 'web', reason: [['gnt-ha', '', 1]] };
 
@@ -36,7 +36,7 @@ async function stallFailover(machine: Machine, conditions: readonly PermissionRe
     kind: 'ok',
     value: {
       facts: {
-        situation: { ...situationWith(), conditions },
+        permissionContext: { ...permissionContextWith(), conditions },
         instances: [{ name: 'web', adminState: 'up', observed: { state: { kind: 'down' } } }],
         nodes: new Map(),
         jobs: [],

@@ -31,9 +31,9 @@ export function decisions(): Decisions {
   );
   return {
     everywhere: first?.tagged.filter((_, index) => same[index]) ?? [],
-    situations: allSituations.map((situation) => ({
-      ...situation,
-      tagged: situation.tagged.filter((_, index) => !same[index]),
+    situations: allSituations.map((permissionContext) => ({
+      ...permissionContext,
+      tagged: permissionContext.tagged.filter((_, index) => !same[index]),
     })),
   };
 }
@@ -52,10 +52,15 @@ function situations(): readonly Situation[] {
     if (diagnosis === undefined) throw new Error('no case of a place says what is wrong there');
     const tagged = cases.map(taggedRow);
     const key = JSON.stringify(tagged);
-    const situation = found.get(key) ?? { base: baseName(diagnosis), placed: [], admins: new Set(), tagged };
-    found.set(key, situation);
-    situation.placed.push({ cells: placedCells(placed), outcome: withoutNodes(diagnosis) });
-    situation.admins.add(placed.admin);
+    const permissionContext = found.get(key) ?? {
+      base: baseName(diagnosis),
+      placed: [],
+      admins: new Set(),
+      tagged,
+    };
+    found.set(key, permissionContext);
+    permissionContext.placed.push({ cells: placedCells(placed), outcome: withoutNodes(diagnosis) });
+    permissionContext.admins.add(placed.admin);
   }
   const groups = [...found.values()];
   return groups.map(({ base, placed, admins, tagged }) => {

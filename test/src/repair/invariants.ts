@@ -32,7 +32,7 @@ export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string
       ...checkTags(instance, instancePlan),
       ...checkFailureTags(instance, instancePlan),
       ...checkPermission(instance, instancePlan, hasNotStarted(facts, instance, instancePlan)),
-      ...(facts.situation.conditions.length === 0 ? [] : checkStopped(instancePlan)),
+      ...(facts.permissionContext.conditions.length === 0 ? [] : checkStopped(instancePlan)),
       ...checkHealth(instance, instancePlan),
       ...checkUnfinished(facts, instance, instancePlan),
       ...(instancePlan.action.kind === 'repair'

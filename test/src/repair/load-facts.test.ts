@@ -66,12 +66,12 @@ async function submit(cluster: IdleCluster, op: object): Promise<number> {
 }
 
 const h3Of = ({ facts }: RepairInputs) => facts.nodes.get('h3') ?? assert.fail('no h3');
-const conditionsOf = ({ facts }: RepairInputs) => facts.situation.conditions.map(({ kind }) => kind);
+const conditionsOf = ({ facts }: RepairInputs) => facts.permissionContext.conditions.map(({ kind }) => kind);
 
 describe('the facts of a healthy cluster', () => {
   it('describe each instance and each node', async () => {
     const loaded = await load(await after([], { instances: [DB, WEB], drained: ['h2'], iallocator: 'mine' }));
-    const { instances, nodes, groups, iallocator, situation } = loaded.facts;
+    const { instances, nodes, groups, iallocator, permissionContext } = loaded.facts;
     assert.deepEqual(
       instances.map((each) => [each.template, each.secondary, each.observed.state.kind, each.writtenTags]),
       [
@@ -88,14 +88,14 @@ describe('the facts of a healthy cluster', () => {
       ],
     );
     assert.equal(groups.get(h3Of(loaded).group)?.name, 'default');
-    assert.deepEqual([iallocator, situation.fenced, conditionsOf(loaded)], ['mine', [], []]);
+    assert.deepEqual([iallocator, permissionContext.fenced, conditionsOf(loaded)], ['mine', [], []]);
     assert.deepEqual(loaded.living, ['h1', 'h2', 'h3']);
   });
 
   it('make only the daemon wait for a dead node to return', async () => {
     const cluster = await after([], { tags: ['ocf:repair:mirror-wait:90'] });
     const waitsOf = ({ facts }: RepairInputs) => [
-      facts.situation.purpose,
+      facts.permissionContext.purpose,
       facts.reinstallDelayMs,
       facts.mirrorWaitMs,
     ];
@@ -142,8 +142,8 @@ describe('the situation of a repair pass', () => {
     const check = () =>
       cluster.on('h1', async (env) => {
         const ssconf = readSsconf(env.files).value ?? assert.fail('no ssconf');
-        const { situation } = await checkRepairPreconditions(ssconf, { env, trigger: 'repair' });
-        return situation.conditions.map(({ kind }) => kind);
+        const { permissionContext } = await checkRepairPreconditions(ssconf, { env, trigger: 'repair' });
+        return permissionContext.conditions.map(({ kind }) => kind);
       });
     assert.deepEqual(await check(), ['newer-master']);
     withoutPacemaker(cluster);
@@ -177,7 +177,7 @@ describe('an offline node', () => {
   it('is dead if it was fenced', async () => {
     const loaded = await load(await after(['power-off h3'], { offline }));
     assert.deepEqual(
-      [h3Of(loaded).state, h3Of(loaded).isOff, loaded.facts.situation.fenced],
+      [h3Of(loaded).state, h3Of(loaded).isOff, loaded.facts.permissionContext.fenced],
       ['dead', false, ['h3']],
     );
   });
@@ -193,7 +193,7 @@ describe('an offline node', () => {
     for (const commands of [['fencing-fails h3', 'cut h3'], ['shutdown h3']]) {
       const loaded = await load(await after(commands, { offline }));
       assert.deepEqual(
-        [h3Of(loaded).state, h3Of(loaded).isOff, loaded.facts.situation.fenced],
+        [h3Of(loaded).state, h3Of(loaded).isOff, loaded.facts.permissionContext.fenced],
         ['unknown', false, []],
       );
     }
@@ -213,7 +213,7 @@ describe('an offline node', () => {
   it('is dead without Pacemaker if it is silent, but does not count as fenced', async () => {
     const loaded = await load(withoutPacemaker(await after(['power-off h3'], { offline })));
     assert.deepEqual(
-      [h3Of(loaded).state, loaded.facts.situation.fenced, loaded.living],
+      [h3Of(loaded).state, loaded.facts.permissionContext.fenced, loaded.living],
       ['dead', [], ['h1', 'h2']],
     );
     assert.equal(loaded.facts.nodes.get('h2')?.noStart, undefined);

@@ -13,7 +13,7 @@ import {
   type RepairNode,
 } from '../../../src/repair/facts.ts';
 import { REPAIR_OUTCOMES } from '../../../src/repair/tags.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 import { INSTANCE_STATES, NOW, observeAsExpected, P } from './small-cluster.ts';
 
 /** Calls `check` with many random values, the same ones in each run. */
@@ -243,9 +243,9 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
     jobs: fc.tuple(...JOBS.map(job)),
     freeResources: fc.option(fc.dictionary(fc.constantFrom(...NODES), free), { nil: undefined }),
     limits: fc.record({ cluster: fc.constantFrom(0, 1, 2, 3, 99), node: fc.constantFrom(1, 2, 99) }),
-    situation: fc
+    permissionContext: fc
       .constantFrom(false, false, false, true)
-      .map((isPaused) => situationWith({ pause: isPaused && 'paused' })),
+      .map((isPaused) => permissionContextWith({ pause: isPaused && 'paused' })),
   })
   .map(({ groups, nodes, instances, freeResources, ...rest }) => ({
     ...rest,

@@ -13,7 +13,7 @@ import type {
 } from '../../../src/repair/facts.ts';
 import type { RepairPassReport } from '../../../src/repair/pass.ts';
 import { planRepairPass } from '../../../src/repair/rules/plan.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 
 export const P = 'ganeti:watcher:autorepair:';
 /** The time of the pass, in seconds since the epoch. */
@@ -49,7 +49,7 @@ export function clusterOf(
     jobs: [],
     freeResources: undefined,
     limits: { cluster: 8, node: 8 },
-    situation: situationWith(),
+    permissionContext: permissionContextWith(),
     ...rest,
   };
 }

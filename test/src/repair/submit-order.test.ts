@@ -8,7 +8,7 @@ import type { RepairFacts, RepairInstance, RepairJob, RepairPlan } from '../../.
 import { formatTargetNodeReason } from '../../../src/repair/rules/jobs.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
-import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
+import { JUST_OBSERVED, permissionContextWith } from '../permissions/contexts.ts';
 import {
   clusterOf,
   instance,
@@ -322,7 +322,10 @@ describe('a programming error', () => {
     const crash = (): never => {
       throw new TypeError('bug');
     };
-    const request = { of: { on: { object: 'instance', name: 'web' } }, situation: situationWith() } as const;
+    const request = {
+      of: { on: { object: 'instance', name: 'web' } },
+      permissionContext: permissionContextWith(),
+    } as const;
     await assert.rejects(submitJobRequests(crash, JUST_OBSERVED, [{ ...request, ops: crash }]), /bug/);
     await assert.rejects(submitJobRequests(crash, JUST_OBSERVED, [{ ...request, ops: () => [] }]), /bug/);
   });

@@ -11,7 +11,7 @@ import { findTagJobBackoffs } from '../../../src/repair/rules/jobs.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
 import { type JobRequest, submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
-import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
+import { JUST_OBSERVED, permissionContextWith } from '../permissions/contexts.ts';
 import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
 
 const tags = [`${P}failover`];
@@ -108,7 +108,7 @@ const WHY = { source: 'gnt-ha:repair:id', text: 'it is so', nowMs: 1 };
 function jobRequest(name: string): JobRequest {
   return {
     of: { on: { object: 'instance', name } },
-    situation: situationWith(),
+    permissionContext: permissionContextWith(),
     ops: () => [failover(name, { kind: 'secondary' }, WHY)],
   };
 }

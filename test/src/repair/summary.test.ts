@@ -13,13 +13,13 @@ import type {
 import type { RepairPassFailure, RepairPassReport } from '../../../src/repair/pass.ts';
 import { computeNextPassDelayMs, summarizeRepairPass } from '../../../src/repair/summary.ts';
 import { IDLE_REPAIR_STATE, type RepairState } from '../../../src/state/repair-state.ts';
-import { situationWith } from '../permissions/situations.ts';
+import { permissionContextWith } from '../permissions/contexts.ts';
 import { clusterOf, instance, job, NOW_MS, P, passOf, STATES } from './small-cluster.ts';
 
 const POLICY = { clusterTags: [`${P}reinstall`] };
 const PENDING = { tags: [`${P}pending:failover:once:1600000000:`] };
 const FAILED = { tags: [`${P}result:failover:x:1600000000:failure:4`] };
-const PAUSED = { ...POLICY, situation: situationWith({ pause: 'paused: p1 by root' }) };
+const PAUSED = { ...POLICY, permissionContext: permissionContextWith({ pause: 'paused: p1 by root' }) };
 const FULL = new Map(['h3.lab.test', 'h4.lab.test'].map((name) => [name, { memory: 0, disk: 0 }]));
 
 const WEB = { object: 'instance', name: 'web1' } as const;

@@ -17,7 +17,7 @@ import {
   formatOpenIncidentTag,
   type IncidentAction,
 } from '../../../../src/state/incident-tags.ts';
-import { situationWith } from '../../permissions/situations.ts';
+import { permissionContextWith } from '../../permissions/contexts.ts';
 import { clusterOf, instance, NOW, passOf, withNode } from '../../repair/small-cluster.ts';
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
@@ -174,7 +174,10 @@ describe('a node', () => {
     ['in an unknown state waits', { state: 'unknown', reports: [report('evacuate')] }, undefined],
     [
       'waits during a pause',
-      { reports: [report('evacuate')], rest: { situation: situationWith({ pause: 'paused' }) } },
+      {
+        reports: [report('evacuate')],
+        rest: { permissionContext: permissionContextWith({ pause: 'paused' }) },
+      },
       undefined,
     ],
     [

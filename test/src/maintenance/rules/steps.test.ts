@@ -30,7 +30,7 @@ import {
   readIncidentTags,
 } from '../../../../src/state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
-import { situationWith } from '../../permissions/situations.ts';
+import { permissionContextWith } from '../../permissions/contexts.ts';
 
 const NODE: MaintenanceFacts['node'] = {
   name: 'h1',
@@ -55,7 +55,7 @@ const FACTS: MaintenanceFacts = {
   settled: new Map(),
   mayStop: false,
   hasSuccessor: true,
-  situation: situationWith({}, { purpose: 'person' }),
+  permissionContext: permissionContextWith({}, { purpose: 'person' }),
 };
 
 const RUNNING = { kind: 'running', hasRuntime: true } as const;
@@ -124,8 +124,16 @@ describe('the maintenance of a node', () => {
         'done wiki (no online node of its group has 600 MiB of memory free, apart from what more important instances need)',
       ],
     ],
-    ['is refused during a pause', { situation: situationWith({ pause: 'paused' }) }, ['refuse']],
-    ['waits without quorum', { situation: situationWith({ 'no-quorum': 'no quorum' }) }, ['wait']],
+    [
+      'is refused during a pause',
+      { permissionContext: permissionContextWith({ pause: 'paused' }) },
+      ['refuse'],
+    ],
+    [
+      'waits without quorum',
+      { permissionContext: permissionContextWith({ 'no-quorum': 'no quorum' }) },
+      ['wait'],
+    ],
     ['is refused if the quorum needs it', { isNeeded: true }, ['refuse']],
     ['is refused while it is down', { node: { ...NODE, problem: 'down' } }, ['refuse']],
     ['waits for other jobs', { busy: 'job 7' }, ['wait']],

@@ -18,11 +18,12 @@ import {
   listNodesExemptFromOfflineLimit,
 } from '../../../../src/permissions/rules/overrides.ts';
 import { NO_OVERRIDES } from '../../cluster/rules/small-snapshot.ts';
-import { situationFrom } from '../../permissions/situations.ts';
+import { permissionContextFrom } from '../../permissions/contexts.ts';
 
-type Drawn = Omit<MarkOfflineFacts, 'situation'> & { readonly quorum: boolean };
+type Drawn = Omit<MarkOfflineFacts, 'permissionContext'> & { readonly quorum: boolean };
 
-const decide = (drawn: Drawn) => decideWhetherToMarkOffline({ ...drawn, situation: situationFrom(drawn) });
+const decide = (drawn: Drawn) =>
+  decideWhetherToMarkOffline({ ...drawn, permissionContext: permissionContextFrom(drawn) });
 
 type Decide = typeof decide;
 

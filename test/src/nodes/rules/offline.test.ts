@@ -34,9 +34,9 @@ import {
   snapshotOf,
   stateOf as withRules,
 } from '../../cluster/rules/small-snapshot.ts';
-import { situationFrom } from '../../permissions/situations.ts';
+import { permissionContextFrom } from '../../permissions/contexts.ts';
 
-type Given = Omit<MarkOfflineFacts, 'situation'> & { readonly quorum: boolean };
+type Given = Omit<MarkOfflineFacts, 'permissionContext'> & { readonly quorum: boolean };
 
 type Changes = Partial<Given>;
 
@@ -78,7 +78,7 @@ const BASE: Given = {
 
 function inputWith(changes: Changes): MarkOfflineFacts {
   const given = { ...BASE, ...changes };
-  return { ...given, situation: situationFrom(given) };
+  return { ...given, permissionContext: permissionContextFrom(given) };
 }
 
 /** A pattern in a row must match the texts of the decisions, one in each line. */
@@ -184,14 +184,16 @@ table('the offline limit', {}, [
 ]);
 
 it('a Pacemaker that does not answer counts as no quorum, not as an unknown pause', () => {
-  const situation = buildPermissionContext('automatic', {
+  const permissionContext = buildPermissionContext('automatic', {
     clusterTags: [],
     nowMs: NOW,
     observedMs: 0,
     cluster: undefined,
     overrides: undefined,
   });
-  assert.partialDeepStrictEqual(decideWhetherToMarkOffline({ ...BASE, situation }), [{ rule: 'no-quorum' }]);
+  assert.partialDeepStrictEqual(decideWhetherToMarkOffline({ ...BASE, permissionContext }), [
+    { rule: 'no-quorum' },
+  ]);
 });
 
 const PAUSE = { id: '1a2b3c', who: 'root@a', why: 'upgrade', untilMs: undefined };

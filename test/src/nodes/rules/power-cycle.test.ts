@@ -14,7 +14,7 @@ function clusterWith(state: StateText, given: Parameters<typeof clusterOf>[1] = 
 }
 
 /** b has been lost for an hour, and runs a guest. */
-const DUE: Omit<PowerCycleFacts, 'situation'> = {
+const DUE: Omit<PowerCycleFacts, 'permissionContext'> = {
   ...clusterWith('lost gone-unfenced'),
   resting: [],
   master: 'a',
@@ -29,13 +29,14 @@ const DUE: Omit<PowerCycleFacts, 'situation'> = {
 
 function decide(changes: Partial<PowerCycleFacts>): string {
   const facts = { ...DUE, ...changes };
-  const situation = buildPermissionContext('automatic', {
+  const permissionContext = buildPermissionContext('automatic', {
     ...facts,
     observedMs: 0,
     clusterTags: [],
     overrides: NO_OVERRIDES,
   });
-  return decidePowerCycle({ node: 'b', cause: 'lost', delayMs: 60_000 }, { ...facts, situation }).kind;
+  return decidePowerCycle({ node: 'b', cause: 'lost', delayMs: 60_000 }, { ...facts, permissionContext })
+    .kind;
 }
 
 const SILENT = { boot: { kind: 'failed', message: 'timed out' } } as const;

@@ -211,14 +211,14 @@ describe('the table of permissions', () => {
 });
 
 describe('observe-only', () => {
-  const situation = assessAll('automatic', { ...WELL, ...OBSERVING });
+  const permissionContext = assessAll('automatic', { ...WELL, ...OBSERVING });
 
   it('allows an action only for a node that counts as fenced', () => {
     const situations = [
-      situation,
-      attributeActionToFailedNodes(situation, 'c'),
-      attributeActionToFailedNodes(situation, 'c', 'b'),
-      attributeActionToFencedNodes(situation),
+      permissionContext,
+      attributeActionToFailedNodes(permissionContext, 'c'),
+      attributeActionToFailedNodes(permissionContext, 'c', 'b'),
+      attributeActionToFencedNodes(permissionContext),
     ];
     assert.deepEqual(
       situations.map((given) => isAllowed(given, 'move-instance')),
@@ -228,7 +228,7 @@ describe('observe-only', () => {
 
   it('allows only the actions that a recovery needs', () => {
     assert.equal(
-      findPermissionRefusal(attributeActionToFailedNodes(situation, 'b'), 'power-job')?.kind,
+      findPermissionRefusal(attributeActionToFailedNodes(permissionContext, 'b'), 'power-job')?.kind,
       'observe-only',
     );
   });
@@ -280,16 +280,19 @@ describe('a condition that nobody has examined', () => {
 
 describe('the age of a situation', () => {
   const lastMs = WELL.observedMs + MAX_PERMISSION_CONTEXT_AGE_MS;
-  const situation = assessAll('automatic', WELL);
+  const permissionContext = assessAll('automatic', WELL);
 
   it('forbids an action after the limit', () => {
-    assert.equal(findPermissionRefusalAtTime(lastMs, situation, 'drain'), undefined);
-    assert.equal(findPermissionRefusalAtTime(lastMs + 1, situation, 'drain')?.kind, 'age');
+    assert.equal(findPermissionRefusalAtTime(lastMs, permissionContext, 'drain'), undefined);
+    assert.equal(findPermissionRefusalAtTime(lastMs + 1, permissionContext, 'drain')?.kind, 'age');
   });
 
   it('forbids neither a stop of the master daemons nor an action without conditions', () => {
-    assert.equal(findPermissionRefusalAtTime(lastMs + 1, situation, 'control-master-daemons'), undefined);
-    assert.equal(findPermissionRefusalAtTime(lastMs + 1, situation, 'shun'), undefined);
+    assert.equal(
+      findPermissionRefusalAtTime(lastMs + 1, permissionContext, 'control-master-daemons'),
+      undefined,
+    );
+    assert.equal(findPermissionRefusalAtTime(lastMs + 1, permissionContext, 'shun'), undefined);
   });
 
   it('does not hide a condition that holds', () => {
@@ -301,14 +304,14 @@ describe('the age of a situation', () => {
 describe('an exception', () => {
   const observing = assessAll('automatic', { ...WELL, ...OBSERVING });
   const listGained = (
-    situation: PermissionContext<ForbiddingCondition>,
+    permissionContext: PermissionContext<ForbiddingCondition>,
     exception: PermissionException,
     applies = true,
   ) =>
     (Object.keys(PERMISSIONS) as PermissionTableAction[]).filter(
       (action) =>
-        !isAllowed(situation, action) &&
-        isAllowed(addPermissionException(situation, exception, applies), action),
+        !isAllowed(permissionContext, action) &&
+        isAllowed(addPermissionException(permissionContext, exception, applies), action),
     );
 
   it('lets a replaced master stop its daemons and refuse jobs in observe mode, and nothing else', () => {

@@ -28,7 +28,7 @@ import {
   planEndingBlockingJobs,
 } from '../../../../src/repair/rules/blocking-jobs.ts';
 import { formatRepairReasonTrailSource } from '../../../../src/repair/rules/jobs.ts';
-import { situationWith } from '../../permissions/situations.ts';
+import { permissionContextWith } from '../../permissions/contexts.ts';
 import {
   clusterOf,
   clusterWith,
@@ -270,7 +270,7 @@ const RECOVERIES: readonly (readonly [
     REPAIR,
     {},
     '',
-    { situation: situationWith({ pause: 'a pause' }) },
+    { permissionContext: permissionContextWith({ pause: 'a pause' }) },
   ],
   [
     'a backup of a guest on a dead node is in its way',
@@ -292,7 +292,12 @@ const RECOVERIES: readonly (readonly [
     {},
     CRASHED,
     '',
-    { situation: situationWith({ 'observe-only': OBSERVE_MODE_REASON }, { fenced: ['h1.lab.test'] }) },
+    {
+      permissionContext: permissionContextWith(
+        { 'observe-only': OBSERVE_MODE_REASON },
+        { fenced: ['h1.lab.test'] },
+      ),
+    },
   ],
   ['no job that stands by is in its way', { isStandingBy: true }, {}, ''],
 ];

@@ -8,7 +8,7 @@ import {
   planRepairPass,
   planRepairsWithTagChanges,
 } from '../../../../src/repair/rules/plan.ts';
-import { situationWith } from '../../permissions/situations.ts';
+import { permissionContextWith } from '../../permissions/contexts.ts';
 import {
   clusterOf,
   clusterWith,
@@ -27,7 +27,7 @@ type Given = Partial<RepairInstance> &
   Partial<
     Pick<
       RepairFacts,
-      'jobs' | 'clusterTags' | 'groups' | 'nodes' | 'situation' | 'reinstallDelayMs' | 'mirrorWaitMs'
+      'jobs' | 'clusterTags' | 'groups' | 'nodes' | 'permissionContext' | 'reinstallDelayMs' | 'mirrorWaitMs'
     >
   >;
 
@@ -70,7 +70,7 @@ const wait = <const Why>(why: Why) => ({ kind: 'wait', wait: why }) as const;
 const onGroup = (tag: string): Given => ({ groups: taggedCluster({ group: [tag] }).groups });
 
 const HEALTHY = { primary: 'h3.lab.test' };
-const PAUSED = { situation: situationWith({ pause: 'the cluster is paused' }) };
+const PAUSED = { permissionContext: permissionContextWith({ pause: 'the cluster is paused' }) };
 const SUCCESS = { status: 'success' } as const;
 const RUNNING = { status: 'unfinished' } as const;
 const AFTER_JOB_7 = { tags: [pending('a', '7')] };

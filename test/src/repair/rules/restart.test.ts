@@ -10,7 +10,7 @@ import {
 } from '../../../../src/repair/facts.ts';
 import { orderStartsAndFailovers } from '../../../../src/repair/rules/failover-order.ts';
 import { explainObsoleteRepairJob } from '../../../../src/repair/rules/jobs.ts';
-import { situationWith } from '../../permissions/situations.ts';
+import { permissionContextWith } from '../../permissions/contexts.ts';
 import { clusterOf, INSTANCE_STATES, instance, job, NOW, P, plans, withNode } from '../small-cluster.ts';
 
 const NODE = 'h3.lab.test';
@@ -247,8 +247,8 @@ describe('a repair whose starts have failed for minutes', () => {
   });
 
   it('names a pause instead of the failures', () => {
-    const situation = situationWith({ pause: 'the cluster is paused' });
-    const { state, because } = planOf({ ...crashed(starts), situation });
+    const permissionContext = permissionContextWith({ pause: 'the cluster is paused' });
+    const { state, because } = planOf({ ...crashed(starts), permissionContext });
     assert.equal(state, 'pending');
     assert.match(because, /the cluster is paused/);
   });

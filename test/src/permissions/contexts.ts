@@ -17,7 +17,7 @@ import { NO_OVERRIDES } from '../cluster/rules/small-snapshot.ts';
 const NEVER_EXPIRES = Number.MAX_SAFE_INTEGER;
 
 /** The situation of an automatic action, in which exactly the given conditions hold. */
-export function situationWith(
+export function permissionContextWith(
   clauses: Partial<ForbiddingConditionResults<ForbiddingCondition>> = {},
   rest: Partial<PermissionContext> = {},
 ): PermissionContext {
@@ -36,15 +36,19 @@ export function situationWith(
 }
 
 /** The situation that follows from these pauses, and from the quorum. */
-export function situationFrom({ quorum = true, overrides = NO_OVERRIDES, nowMs = 0 }): PermissionContext {
-  const situation = buildPermissionContext('automatic', {
+export function permissionContextFrom({
+  quorum = true,
+  overrides = NO_OVERRIDES,
+  nowMs = 0,
+}): PermissionContext {
+  const permissionContext = buildPermissionContext('automatic', {
     clusterTags: [],
     cluster: 'no-pacemaker',
     overrides,
     nowMs,
     observedMs: NEVER_EXPIRES,
   });
-  return addForbiddingConditions(situation, {
+  return addForbiddingConditions(permissionContext, {
     'newer-master': false,
     'queue-drained': false,
     'no-quorum': !quorum && 'this partition has no quorum',
