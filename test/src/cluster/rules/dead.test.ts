@@ -90,7 +90,10 @@ describe('the quorum', () => {
   };
 
   it('does not depend on a node that Pacemaker does not know', () => {
-    const withUnknownNode = clusterOf([...STATES, stateOf('x', 'unknown not-in-pacemaker')]);
+    const withUnknownNode = {
+      ...cluster,
+      states: [...cluster.states, stateOf('x', 'unknown not-in-pacemaker')],
+    };
 
     assert.equal(keepsQuorumWithout(votesOf(3, 2, 1, 1, 1), withUnknownNode, ['b', 'x']), true);
   });
