@@ -18,7 +18,7 @@ function listedBelow(heading: string): readonly string[] {
 
 describe('docs/reference/ganeti-interfaces.md', () => {
   it('lists exactly the RPCs of noded that the code calls', () => {
-    const call = /\bcall(?:Noded|Function|Procedure)\(\s*(?:\{[^}]*\}|[\w.]+),\s*'(\w+)'/g;
+    const call = /\bcall(?:Noded|NodedFunction|Procedure)\(\s*(?:\{[^}]*\}|[\w.]+),\s*'(\w+)'/g;
     assert.deepEqual(listedBelow('noded RPCs'), findAll(SOURCE, call));
   });
 

@@ -25,7 +25,7 @@ type Step<T> = (recovery: RecoverCommandContext, status: ClusterStatus) => Promi
 
 const H3 = 'h3.lab.test';
 const DB = { name: 'db', template: 'drbd', primary: 'h3', secondary: 'h2' } as const;
-const NO_AGENTS = failure('Pacemaker has not started ganeti-node. See: gnt-ha status');
+const NO_AGENTS = failure('Pacemaker has not started ganeti-node. See:\n  gnt-ha status');
 
 /** Stores what h1 sees, as its agent does. Only then does a later fencing count as a proof there. */
 async function monitor(cluster: IdleCluster): Promise<void> {
@@ -271,7 +271,10 @@ describe('the warning about surviving copies', () => {
     await cluster.pass(40);
     cluster.command('power-off h3');
     await cluster.pass(30);
-    assert.match(await warn(cluster), /lacks the writes.*Boot h3.lab.test if you can.*--accept-old-copy db/);
+    assert.match(
+      await warn(cluster),
+      /lacks the writes.*Boot h3.lab.test if you can.*\n {2}gnt-ha repair --accept-old-copy db/,
+    );
   });
 
   it('says since when a doubtful copy may lack writes', async () => {
@@ -312,7 +315,7 @@ describe('lifting the offline limit', () => {
     await cluster.on('h1', pause);
     const { lifted, output } = await lift(cluster, {}, true);
     assert.deepEqual(lifted, []);
-    assert.match(output, /during a pause.*\n.*would be exempt.*See:\s+gnt-ha status/);
+    assert.match(output, /during a pause.*\n {2}gnt-ha resume\n.*would be exempt.*See:\s+gnt-ha status/);
   });
 
   it('fails for a member, for an offline node, and if Pacemaker refuses the write', async () => {
@@ -445,7 +448,7 @@ describe('failed starts of the master role', () => {
   it('are listed without the other bans', async () => {
     const { result: status } = await run(await idleCluster(), async (_, observed) => observed);
     assert.deepEqual(describeFailedMasterStarts(withBans(status)), [
-      'h2 has not become the master (failed there). See: gnt-ha status',
+      'h2 has not become the master (failed there). See:\n  gnt-ha status',
     ]);
     assert.deepEqual(describeFailedMasterStarts({ ...status, placement: undefined }), []);
   });

@@ -115,7 +115,7 @@ describe('a node that is offline when the fencing is switched on', () => {
 
   it('must be back, or confirmed to be off', () => {
     for (const state of ['lost', 'left', 'unknown'] as const) {
-      assert.match(find(state) ?? '', /cut the power of h3\..*gnt-ha recover h3$/);
+      assert.match(find(state) ?? '', /cut the power of h3\..*\n {2}gnt-ha recover h3$/);
     }
     for (const state of ['member', 'fenced'] as const) assert.equal(find(state), undefined);
   });
