@@ -46,7 +46,8 @@ it('each watcher that it names for an invariant reports that number', () => {
 });
 
 it('it names each file that cuts power, or that builds a job which can start a guest', () => {
-  const calls = /\b(cutPower|fenceNodeIfPermitted|buildStepOpcodes|cleanUpMigration|startup|failover|migrate)\(\w/;
+  const calls =
+    /\b(cutPower|fenceNodeIfPermitted|buildStepOpcodes|cleanUpMigration|startup|failover|migrate)\(\w/;
   // These only define the calls, or pass them on.
   const helpers = /^src\/(ganeti\/|cluster\/power|repair\/step-opcodes)/;
   const callers = filesOf('src/**/*.ts').filter((file) => !helpers.test(file) && calls.test(readText(file)));
