@@ -57,6 +57,12 @@ export async function followAdvice(
   const states: string[] = [];
   const waitsMs = [...WAITS_MS];
   const tried = new Set<string>();
+  run.comparison = undefined;
+  if (run.hasTyped('stop-instance')) {
+    await bringNodesBack(run);
+    await takeStep(run, { name: 'start', target: 'all' });
+    await run.wait(EFFECT_MS);
+  }
 
   for (;;) {
     // The advice, or a fencing that was pending, may have switched a node off again.

@@ -62,14 +62,12 @@ export class Pause {
 
   /** Continues until this time after the step. */
   async until(ms: number): Promise<void> {
-    const { world } = this.#run.sim;
-
     if (this.#prediction !== undefined && ms >= RECOVERY_MS) {
-      await world.runUntil(this.#beganMs + RECOVERY_MS);
+      await this.#run.runUntil(this.#beganMs + RECOVERY_MS);
       this.predictions = checkPrediction(this.#run, this.#prediction);
       this.#prediction = undefined;
     }
-    await world.runUntil(this.#beganMs + ms);
+    await this.#run.runUntil(this.#beganMs + ms);
   }
 }
 

@@ -2,8 +2,10 @@
 
 import { globSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { LONGER_OUTAGES } from '../../src/setup/rules/longer-outages.ts';
 import { PROJECT } from '../runner/files.ts';
 import { CLUSTERS, type HistoryCluster } from './clusters.ts';
+import { EXCEPTIONS, type ExceptionName } from './exceptions.ts';
 import { describeFinding, type Finding, Findings } from './findings.ts';
 import { prepareCopies, restartForCopies } from './fork.ts';
 import {
@@ -60,10 +62,12 @@ function record(found: readonly Finding[]): string {
 async function replay(
   cluster: HistoryCluster,
   history: History,
-): Promise<{ run: Run; finding: Finding | undefined }> {
+): Promise<{ run: Run; finding: Finding | undefined; exceptions: readonly ExceptionName[] }> {
   const run = await Run.start(cluster, options.exact);
   for (const move of history) await playMove(run, move);
-  return { run, finding: describeFinding(run, history, await concludeHistory(run)) };
+
+  const exceptions = [...(run.comparison?.reached ?? [])];
+  return { run, exceptions, finding: describeFinding(run, history, await concludeHistory(run)) };
 }
 
 async function runSamples(cluster: HistoryCluster): Promise<void> {
@@ -80,16 +84,18 @@ async function runSamples(cluster: HistoryCluster): Promise<void> {
   );
 }
 
-/** Checks that each documented limit still exists. */
+/** Checks that each documented limit still exists, and each case in which arming makes an outage longer. */
 async function runLimits(cluster: HistoryCluster): Promise<void> {
-  for (const limit of LIMITS.filter(({ example }) => example.cluster === cluster.name)) {
-    const { finding } = await replay(cluster, parseHistory(limit.example.history));
-    const isReached = finding !== undefined && findLimit(finding) === limit;
+  for (const limit of [...LIMITS, ...EXCEPTIONS].filter(({ example }) => example.cluster === cluster.name)) {
+    const { finding, exceptions } = await replay(cluster, parseHistory(limit.example.history));
+    const isException = 'name' in limit;
+    const { title } = isException ? LONGER_OUTAGES[limit.name] : limit;
+    const isReached = isException ? exceptions.includes(limit.name) : finding && findLimit(finding) === limit;
 
     if (finding !== undefined) record([finding]);
-    if (!isReached) obsoleteLimits.push(limit.title);
+    if (!isReached) obsoleteLimits.push(title);
     console.log(
-      `${cluster.name}, limits: "${limit.title}" is ${isReached ? 'reached' : 'NOT reached'} by ${limit.example.history}`,
+      `${cluster.name}, limits: "${title}" is ${isReached ? 'reached' : 'NOT reached'} by ${limit.example.history}`,
     );
   }
 }
@@ -144,10 +150,12 @@ async function printReplay(history: History): Promise<boolean> {
     return false;
   }
 
-  const { run, finding } = await replay(cluster, history);
-  console.log(
-    finding?.scenario ?? run.toScenario(`Given this history, which ends well: ${formatHistory(history)}.`),
-  );
+  const { run, finding, exceptions } = await replay(cluster, history);
+  const description = [
+    `Given this history, which ends well: ${formatHistory(history)}.`,
+    ...exceptions.map((name) => `An outage is longer than with Ganeti alone. ${LONGER_OUTAGES[name].title}.`),
+  ];
+  console.log(finding?.scenario ?? run.toScenario(description.join('\n')));
   return finding === undefined;
 }
 

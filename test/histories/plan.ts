@@ -44,6 +44,33 @@ const JOBS: Scope = {
   hasShortPauses: false,
 };
 
+/** Histories in which two of five nodes are fenced together, although nothing is wrong with them. */
+const RACK: Scope = {
+  name: 'rack',
+  kinds: ['restart-switch', 'cut-rack', 'heal'],
+  steps: 2,
+  hasAll: true,
+  hasShortPauses: false,
+};
+
+/** Histories in which the whole site starts, and one node is late. */
+const COLD_START: Scope = {
+  name: 'cold-start',
+  kinds: ['ups-and-slow-boot', 'blackout-and-slow-boot'],
+  steps: 1,
+  hasAll: false,
+  hasShortPauses: false,
+};
+
+/** Histories in which a stopped instance has to start with only one of its copies. */
+const STOPPED: Scope = {
+  name: 'stopped',
+  kinds: ['stop', 'move-to', 'retire', 'start'],
+  steps: 5,
+  hasAll: false,
+  hasShortPauses: false,
+};
+
 /** Returns the scopes of the default run. Each further step multiplies the time by three, or by ten with all outages. */
 export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[] {
   // One of two nodes that boots alone does nothing until the administrator lets it carry on.
@@ -54,7 +81,9 @@ export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[]
   return [
     { name: 'quick-power', ...power, hasShortPauses: true, steps: { 2: 4, 3: 3 }[nodes] ?? 2 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
-    ...(isArmed && nodes === 3 ? [GATE] : []),
+    ...(isArmed ? [COLD_START] : []),
+    ...(isArmed && nodes === 3 ? [GATE, STOPPED] : []),
+    ...(isArmed && nodes === 5 ? [RACK] : []),
     ...(nodes === 3 ? [JOBS] : []),
     { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },
     { name: 'outages', ...outages, hasShortPauses: false, steps: nodes === 5 ? 1 : 3 },

@@ -13,6 +13,8 @@ import {
 } from '../simulator/scenario/scenario.ts';
 import { findInternalError } from '../simulator/world/world.ts';
 import type { HistoryCluster } from './clusters.ts';
+import { COMPARE_MS, Comparison } from './comparison.ts';
+import { repeatCommand, startGanetiAlone } from './ganeti-alone.ts';
 
 /** Longer than `gnt-ha` waits for any one thing. */
 const COMMAND_LIMIT_MS = 31 * 60_000;
@@ -27,11 +29,17 @@ export class Run {
   readonly stopping = new Set<string>();
   /** The hosts on which Corosync does not start. */
   readonly withoutCorosync = new Set<string>();
+  /** The hosts that have shut down on request, and have not booted since. */
+  readonly shutDown = new Set<string>();
+  /** The hosts that the cluster has switched on by itself. No history lasts a day. */
+  readonly switchedOn = new Set<string>();
+  readonly beganMs: number;
+  /** Undefined in a cluster that only observes, and once the administrator has begun to follow the advice. */
+  comparison: Comparison | undefined;
   readonly #isExact: boolean;
   readonly #watch: Watch;
-  readonly #beganMs: number;
   readonly #commands: ScenarioCommand[] = [];
-  readonly #failures: string[] = [];
+  readonly #failures = new Set<string>();
 
   /** Starts a healthy cluster. With `isExact`, no idle time is skipped. */
   static async start(cluster: HistoryCluster, isExact: boolean): Promise<Run> {
@@ -40,6 +48,8 @@ export class Run {
     logEventLogs(sim.world);
 
     const run = new Run(cluster, sim, watch(sim, rulesOf(parsed)), isExact);
+    if (cluster.isArmed) run.comparison = new Comparison(await startGanetiAlone(parsed, run.nowMs));
+
     run.type('cron 1m');
     await run.wait(30_000);
     return run;
@@ -50,8 +60,19 @@ export class Run {
     this.sim = sim;
     this.#watch = watching;
     this.#isExact = isExact;
-    this.#beganMs = sim.world.clock.now();
-    sim.world.hooks.push({ poweredOff: ({ name }) => void this.stopping.delete(name) });
+    this.beganMs = sim.world.clock.now();
+    sim.world.hooks.push({
+      poweredOff: ({ name }) => {
+        if (this.stopping.has(name)) this.shutDown.add(name);
+        this.stopping.delete(name);
+      },
+      booted: ({ name }) => {
+        const last = this.#commands.at(-1);
+        const isByHand = last?.text === `power-on ${name}` && last.atMs === this.nowMs - this.beganMs;
+        if (!isByHand) this.switchedOn.add(name);
+        this.shutDown.delete(name);
+      },
+    });
   }
 
   get nowMs(): number {
@@ -61,10 +82,23 @@ export class Run {
   /** Carries out one command of a scenario. */
   type(text: string): void {
     const [verb = '', ...words] = text.split(' ');
-    const command = { atMs: this.nowMs - this.#beganMs, verb, words, text, line: this.#commands.length + 1 };
+    const command = { atMs: this.nowMs - this.beganMs, verb, words, text, line: this.#commands.length + 1 };
 
     this.#commands.push(command);
     runCommand(this.sim, command, this.cluster.name);
+    if (this.comparison !== undefined) repeatCommand(this.comparison.alone, command);
+  }
+
+  hasTyped(verb: string): boolean {
+    return this.#commands.some((command) => command.verb === verb);
+  }
+
+  /** Advances the cluster to this time, and with it the cluster that runs Ganeti alone. */
+  async runUntil(ms: number): Promise<void> {
+    do {
+      await this.sim.world.runUntil(this.comparison ? Math.min(ms, this.nowMs + COMPARE_MS) : ms);
+      await this.comparison?.catchUp(this);
+    } while (this.nowMs < ms);
   }
 
   /** Runs `gnt-ha` until it exits or its host goes off, and returns its output. */
@@ -85,7 +119,7 @@ export class Run {
         this.fail(`gnt-ha ${args} does not end`);
         break;
       }
-      await world.runUntil(this.nowMs + 500);
+      await this.runUntil(this.nowMs + 500);
     }
     return readOutput();
   }
@@ -97,11 +131,11 @@ export class Run {
 
   async wait(ms: number): Promise<void> {
     this.expectNoCommand(ms);
-    await this.sim.world.runUntil(this.nowMs + ms);
+    await this.runUntil(this.nowMs + ms);
   }
 
   fail(text: string): void {
-    this.#failures.push(text);
+    this.#failures.add(text);
   }
 
   /** Returns all that has gone wrong so far. Some invariants can only be judged when the cluster `isSettled`. */
@@ -122,11 +156,11 @@ export class Run {
       this.cluster.json,
       '--- commands',
       ...this.#commands.map(({ atMs, text }) => `${atMs / 1_000}s ${text}`),
-      `${(this.nowMs - this.#beganMs) / 1_000}s end`,
+      `${(this.nowMs - this.beganMs) / 1_000}s end`,
       '--- expected',
       ...describeOutcome(this.sim, []).filter((fact) => !/^(lost writes|two writers):/.test(fact)),
       '--- log',
-      formatLog(this.sim.world.lines, this.#beganMs) + describeFinalState(this.sim),
+      formatLog(this.sim.world.lines, this.beganMs) + describeFinalState(this.sim),
     ].join('\n');
   }
 }

@@ -7,7 +7,7 @@ import { formatHistory, type History, LONG_MS, type Move, Pause, playMove, SHORT
 import type { Scope } from './plan.ts';
 import { RECOVERY_MS } from './prediction.ts';
 import type { Run } from './run.ts';
-import { fingerprint } from './state.ts';
+import { describeGanetiAlone, fingerprint } from './state.ts';
 import { listSteps } from './steps.ts';
 
 /** What came of the last step of a history. Each state is a fingerprint, and is missing if something failed before. */
@@ -18,6 +18,8 @@ interface Visit {
   early?: string;
   recovered?: string;
   settled?: string;
+  /** The state in which the advice begins. Unlike the others, it leaves out Ganeti alone. */
+  beforeAdvice?: string;
   /** The states through which the advice has led, if it was tried. */
   advised?: readonly string[];
   finding?: Finding | undefined;
@@ -40,7 +42,7 @@ export class Search {
   readonly #visits = new Map<string, Visit>();
   /** Maps the state after a recovery to the state after the rest of the long pause. */
   readonly #settlesTo = new Map<string, string>();
-  readonly #settled = new Set<string>();
+  readonly #advisedFrom = new Set<string>();
   readonly #solved = new Set<string>();
 
   /** `run` is a healthy cluster. Only copies of it are changed. */
@@ -51,7 +53,7 @@ export class Search {
 
   /** Runs all histories of a scope. */
   async *explore(scope: Scope): AsyncGenerator<Level> {
-    const seen = new Set([fingerprint(this.#run)]);
+    const seen = new Set([fingerprintBoth(this.#run)]);
     let frontier: History[] = [[]];
 
     for (let steps = 1; steps <= scope.steps; steps++) {
@@ -124,36 +126,41 @@ export class Search {
     if (run.listFailures(false).length > 0) return end(false);
     // A fingerprint does not show the work in progress. The step that has caused it stands for that.
     const isAnyHostOn = run.sim.world.hosts.some(({ on }) => on);
-    visit.early = fingerprint(run) + (isAnyHostOn ? formatHistory([move]) : '');
+    visit.early = fingerprintBoth(run) + (isAnyHostOn ? formatHistory([move]) : '');
 
     await pause.until(RECOVERY_MS);
     visit.predictions = pause.predictions;
     if (run.listFailures(false).length > 0) return end(false);
-    visit.recovered = fingerprint(run);
+    visit.recovered = fingerprintBoth(run);
     const settled = this.#settlesTo.get(visit.recovered);
-    if (settled !== undefined) return { ...visit, settled };
+    // A state has no times, so it does not say whether a guest that is still down returns in time.
+    if (settled !== undefined && !run.comparison?.isGuestOverdue) return { ...visit, settled };
 
     await pause.until(LONG_MS);
     if (run.listFailures(true).length > 0) return end(true);
-    visit.settled = fingerprint(run);
-    if (this.#settled.has(visit.settled)) return visit;
+    visit.settled = fingerprintBoth(run);
+    visit.beforeAdvice = fingerprint(run);
+    if (this.#advisedFrom.has(visit.beforeAdvice)) return visit;
 
     visit.advised = await followAdvice(run, this.#solved);
     return end(true);
   }
 
   #remember(visit: Visit): void {
-    const { history, recovered, settled, advised = [], finding } = visit;
+    const { history, recovered, settled, beforeAdvice, advised = [], finding } = visit;
 
     this.#visits.set(formatHistory(history), visit);
     if (finding === undefined) {
       for (const state of advised) this.#solved.add(state);
     }
-    if (recovered !== undefined && settled !== undefined) {
-      this.#settlesTo.set(recovered, settled);
-      this.#settled.add(settled);
-    }
+    if (recovered !== undefined && settled !== undefined) this.#settlesTo.set(recovered, settled);
+    if (beforeAdvice !== undefined) this.#advisedFrom.add(beforeAdvice);
   }
+}
+
+/** Identifies the state of the cluster together with the state of Ganeti alone. */
+function fingerprintBoth(run: Run): string {
+  return fingerprint(run) + describeGanetiAlone(run);
 }
 
 /** Returns the points at which a further step could follow these histories, those after a long pause first. */

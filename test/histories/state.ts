@@ -19,8 +19,20 @@ const FILES = [
 /** These tags only record repairs that have succeeded. */
 const RECORD_TAG = /^ocf:repair:from:|:autorepair:result:.*:success:/;
 
+/** Returns a hash of the cluster's own state. */
 export function fingerprint(run: Run): string {
   return hash('sha1', describeState(run).join('\n'));
+}
+
+/** Describes the cluster that runs Ganeti alone. Two histories that differ only there demand different guests. */
+export function describeGanetiAlone({ comparison }: Run): string {
+  if (comparison === undefined) return '';
+
+  const { world, ganeti } = comparison.alone;
+  return JSON.stringify([
+    world.hosts.map(({ on, name }) => [on, ganeti.isOffline(name), ganeti.daemonState(name, 'luxid')]),
+    ganeti.instances().map(({ entry, runsOn }) => [entry.primary_node, entry.admin_state, runsOn]),
+  ]);
 }
 
 /** Returns one line for each fact of the state. */
@@ -47,13 +59,14 @@ function readFile({ disk }: SimHost, path: string): string {
   return read.kind === 'ok' ? read.value : '';
 }
 
-function describeLastingState({ sim: { world, ganeti, faults } }: Run, host: SimHost): object {
+function describeLastingState({ sim: { world, ganeti, faults }, switchedOn }: Run, host: SimHost): object {
   const serialOf = ({ name }: SimHost): number => ganeti.configOf(name)?.serial_no ?? 0;
   const config = ganeti.configOf(host.name);
 
   return {
     neighbors: world.hosts.filter(({ segment }) => segment === host.segment).map(({ name }) => name),
     isUnplugged: faults.fencingFails.has(host.name),
+    wasSwitchedOn: switchedOn.has(host.name),
     config: config && describeConfig(config),
     // The order of the serial numbers decides who may become master.
     newerConfigs: world.hosts.filter((other) => serialOf(other) > serialOf(host)).map(({ name }) => name),

@@ -15,13 +15,13 @@ interface StepKind {
 const STEP_KINDS = {
   'power-off': {
     hasAll: true,
-    isPossible: (_, { on }) => on,
+    isPossible: hasPower,
     act: (run, { name }) => run.type(`power-off ${name}`),
   },
   unplug: {
     hasAll: true,
     // A cluster that observes has no fence devices, so this would be the same step as `power-off`.
-    isPossible: ({ cluster }, { on }) => on && cluster.isArmed,
+    isPossible: (run, host) => hasPower(run, host) && run.cluster.isArmed,
     act: (run, { name }) => {
       run.type(`fencing-fails ${name}`);
       run.type(`power-off ${name}`);
@@ -29,15 +29,12 @@ const STEP_KINDS = {
   },
   shutdown: {
     hasAll: true,
-    isPossible: isInService,
-    act: (run, { name }) => {
-      run.stopping.add(name);
-      run.type(`systemctl-poweroff ${name}`);
-    },
+    isPossible: (run, host) => hasPower(run, host) && !run.stopping.has(host.name),
+    act: shutDown,
   },
   boot: {
     hasAll: true,
-    isPossible: (_, { on }) => !on,
+    isPossible: (run, host) => !host.on || (isInService(run, host) && !isOnWithGanetiAlone(run, host)),
     act: (run, { name }) => {
       if (run.sim.faults.fencingFails.has(name)) run.type(`fencing-works ${name}`);
       run.type(`power-on ${name}`);
@@ -75,6 +72,26 @@ const STEP_KINDS = {
       run.type(`power-on ${name}`);
     },
   },
+  'cut-rack': { isPossible: isFirstInRack, act: (run, { name }) => run.type(`cut ${RACKS[name]}`) },
+  'restart-switch': { isPossible: isFirstInRack, act: restartSwitch },
+  'ups-and-slow-boot': { isPossible: isInService, act: (run, host) => restartSite(run, 'shutdown', host) },
+  'blackout-and-slow-boot': {
+    isPossible: isInService,
+    act: (run, host) => restartSite(run, 'power-off', host),
+  },
+  stop: {
+    isPossible: (run, host) => findDbState(run, host, 'primary_node') === 'up',
+    act: (run) => run.type('stop-instance db'),
+  },
+  start: {
+    isPossible: (run, host) => findDbState(run, host, 'primary_node') === 'down',
+    act: (run) => run.type('start-instance db'),
+  },
+  'move-to': {
+    isPossible: (run, host) => findDbState(run, host, 'secondary_node') !== undefined,
+    act: (run) => run.type('fail-over-instance db'),
+  },
+  retire: { isPossible: (run, host) => findDbState(run, host, 'secondary_node') === 'down', act: retire },
 } as const satisfies Readonly<Record<string, StepKind>>;
 
 export type StepName = keyof typeof STEP_KINDS;
@@ -123,6 +140,58 @@ export function findConsole({ sim: { world, ganeti, pacemaker } }: Run): SimHost
 
 function isInService(run: Run, { on, name }: SimHost): boolean {
   return on && !run.stopping.has(name);
+}
+
+function isOnWithGanetiAlone({ comparison }: Run, host: SimHost): boolean {
+  return (comparison?.alone.world.host(host.name) ?? host).on;
+}
+
+/** Whether the host runs in one of the two clusters. A fenced node still runs with Ganeti alone, and can fail there. */
+function hasPower(run: Run, host: SimHost): boolean {
+  return host.on || isOnWithGanetiAlone(run, host);
+}
+
+function shutDown(run: Run, { on, name }: SimHost): void {
+  if (on) run.stopping.add(name);
+  run.type(`${on ? 'systemctl-poweroff' : 'power-off'} ${name}`);
+}
+
+/** The nodes that may share a switch, by the first of them: one rack has the master, the other both copies of a guest. */
+const RACKS: Readonly<Record<string, string>> = { h1: 'h1 h2', h2: 'h2 h3' };
+
+function isFirstInRack({ sim: { world } }: Run, { name }: SimHost): boolean {
+  return name in RACKS && world.hosts.every(({ segment }) => segment === 0);
+}
+
+async function restartSwitch(run: Run, { name }: SimHost): Promise<void> {
+  run.type(`cut ${RACKS[name]}`);
+  await run.wait(20_000);
+  run.type(`heal ${RACKS[name]}`);
+}
+
+/** Takes all nodes down, and boots them again. The slow one needs four minutes more than the others. */
+async function restartSite(run: Run, how: 'shutdown' | 'power-off', slow: SimHost): Promise<void> {
+  await takeStep(run, { name: how, target: 'all' });
+  await run.wait(5 * 60_000);
+
+  for (const host of run.sim.world.hosts) {
+    if (host !== slow) await takeStep(run, { name: 'boot', target: host.name });
+  }
+  await run.wait(4 * 60_000);
+  await takeStep(run, { name: 'boot', target: slow.name });
+}
+
+/** Returns whether the DRBD guest should be up or down, if this host is on and has this role for it. */
+function findDbState(run: Run, host: SimHost, role: 'primary_node' | 'secondary_node'): string | undefined {
+  const entry = run.sim.ganeti.validConfig().instances['db.lab.test'];
+  return host.on && entry?.[role] === host.ganetiName ? entry.admin_state : undefined;
+}
+
+/** Switches a node off for service, and marks it offline. */
+async function retire(run: Run, host: SimHost): Promise<void> {
+  shutDown(run, host);
+  await run.wait(60_000);
+  run.type(`set-offline ${host.name}`);
 }
 
 /** Returns a guest on shared storage that runs on this host, and a node to which it could migrate. */

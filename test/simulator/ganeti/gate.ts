@@ -42,6 +42,9 @@ export async function passGate(operation: Operation, entry: InstanceEntry, targe
 
 /** Runs the hook on one host. Only the gate takes simulated time. */
 async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCall): Promise<void> {
+  const isInstalled = host.disk.stat('/etc/ganeti/hooks/instance-start-pre.d/ganeti-ha').kind !== 'missing';
+  if (!isInstalled) return;
+
   const decision = decideIfOpcodeNeedsSafetyCheck(readFacts(host, call));
   if (decision === 'pass') return;
 

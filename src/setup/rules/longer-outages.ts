@@ -1,0 +1,71 @@
+// The only cases in which a guest of an armed cluster stays down although Ganeti alone would run it.
+//
+// docs/explanation/failures.md has the same table, and `npm run histories` checks that there is no other case.
+
+/** The properties of a cluster that decide which cases apply to it. */
+export interface OutageFacts {
+  readonly hasDrbd: boolean;
+  /** Whether the cluster has two members and no quorum device. */
+  readonly isPairWithoutArbiter: boolean;
+  readonly hasWatchdog: boolean;
+  /** Whether a second device, such as a PDU, can fence a node whose BMC has no power. */
+  readonly hasSecondDevice: boolean;
+  /** Whether the cluster switches a fenced node on when a guest needs it. */
+  readonly powersOn: boolean;
+}
+
+interface LongerOutage {
+  /** The first cell of the row in the manual. */
+  readonly title: string;
+  /** Returns what the case costs this cluster, or undefined if it does not apply. */
+  describeCost(facts: OutageFacts): string | undefined;
+}
+
+/** The cases in which arming makes an outage longer, in the order of the manual. */
+export const LONGER_OUTAGES = {
+  outside: {
+    title: 'A node stays outside the cluster',
+    describeCost: () => 'it is fenced, and guests that cannot fail over wait for it',
+  },
+  noQuorum: { title: 'Quorum is lost', describeCost: describeLossOfQuorum },
+  unfenced: { title: 'A lost node cannot be fenced', describeCost: describePulledPlug },
+  newestCopy: {
+    title: 'The newest DRBD copy is unreachable',
+    describeCost: ({ hasDrbd }) => (hasDrbd ? 'its guest does not start on the other copy' : undefined),
+  },
+  fencedAgain: {
+    title: 'A fenced node may not be switched on',
+    describeCost: ({ powersOn }) =>
+      powersOn
+        ? 'after a hardware fault or a second fencing in one day, it waits for you'
+        : 'with these settings, each fenced node waits for you',
+  },
+  administrator: {
+    title: 'You have intervened',
+    describeCost: () => 'nothing overrides a pause, or your shutdown or fencing of a node',
+  },
+} as const satisfies Readonly<Record<string, LongerOutage>>;
+
+function describeLossOfQuorum({ hasWatchdog, hasDrbd }: OutageFacts): string {
+  if (hasWatchdog) return 'the remaining nodes reset themselves, which stops all guests';
+  return hasDrbd ? 'no guest starts, and guests whose mirror breaks freeze' : 'no guest starts';
+}
+
+function describePulledPlug(facts: OutageFacts): string | undefined {
+  if (facts.hasWatchdog) return undefined;
+
+  const cause = facts.hasSecondDevice ? 'if both devices fail' : 'if its BMC loses power too (a pulled plug)';
+  return facts.isPairWithoutArbiter && facts.hasDrbd
+    ? `${cause}, the DRBD guests of the HEALTHY node freeze until you run gnt-ha recover. A quorum device prevents that`
+    : `${cause}, its guests and the master role wait until you run gnt-ha recover`;
+}
+
+/** Returns the note with which setup names the cases that apply to a cluster, before it arms that cluster. */
+export function formatLongerOutages(facts: OutageFacts): string {
+  const rows = Object.values<LongerOutage>(LONGER_OUTAGES).flatMap(({ title, describeCost }) => {
+    const cost = describeCost(facts);
+    return cost === undefined ? [] : [`  ${title}: ${cost}.\n`];
+  });
+
+  return `Once armed, guests can be down for longer than with Ganeti alone in these cases:\n${rows.join('')}`;
+}

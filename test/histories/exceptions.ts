@@ -1,0 +1,101 @@
+// Recognizes the cases in which arming may make an outage longer. They are judged by the real state of the simulated
+// cluster, never by the reason that ganeti-ha gives.
+
+import type { LONGER_OUTAGES } from '../../src/setup/rules/longer-outages.ts';
+import { isPaused } from '../campaign/overrides-truth.ts';
+import type { RealInstance } from '../simulator/ganeti/instances.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import type { SimHost } from '../simulator/world/world.ts';
+import type { Run } from './run.ts';
+
+export type ExceptionName = keyof typeof LONGER_OUTAGES;
+
+/** A guest of the armed cluster that does not write, although it does with Ganeti alone. */
+interface Case {
+  readonly run: Run;
+  readonly alone: SimCluster;
+  readonly guest: RealInstance;
+}
+
+interface Exception {
+  readonly name: ExceptionName;
+  /** A history that must still need this exception. */
+  readonly example: { readonly cluster: string; readonly history: string };
+  applies(outage: Case): boolean;
+}
+
+export const EXCEPTIONS: readonly Exception[] = [
+  {
+    name: 'outside',
+    example: { cluster: '3-armed', history: 'cut h3' },
+    applies: (outage) => needsNode(outage, (host) => isOutside(outage.run, host)),
+  },
+  {
+    name: 'noQuorum',
+    example: { cluster: '3-armed', history: 'power-off h1, power-off h3' },
+    applies: ({ run }) => listQuorateHosts(run).length === 0,
+  },
+  { name: 'unfenced', example: { cluster: '2-armed', history: 'unplug h1' }, applies: waitsForFencing },
+  {
+    name: 'newestCopy',
+    example: { cluster: '5-armed', history: 'cut h2 1m, power-off h3 1m, heal h2' },
+    applies: (outage) => needsNode(outage, ({ name }) => !outage.alone.world.host(name)?.on),
+  },
+  {
+    name: 'fencedAgain',
+    example: { cluster: '5-armed', history: 'restart-switch h2, restart-switch h2' },
+    applies: (outage) => needsNode(outage, ({ on, name }) => !on && outage.run.switchedOn.has(name)),
+  },
+  {
+    name: 'administrator',
+    example: { cluster: '3-armed', history: 'cut h2, heal h2 1m, boot h2 2m, shutdown h3' },
+    applies: isHeldByAdministrator,
+  },
+];
+
+/** Returns the first exception that explains why the guest does not write now. */
+export function findException(outage: Case): ExceptionName | undefined {
+  return EXCEPTIONS.find(({ applies }) => applies(outage))?.name;
+}
+
+function listQuorateHosts({ sim: { world, pacemaker } }: Run): readonly SimHost[] {
+  return world.hosts.filter(({ on, name }) => on && pacemaker.hasQuorum(name));
+}
+
+/** Whether there is a quorum that the host could not join, even if it had power. */
+function isOutside(run: Run, host: SimHost): boolean {
+  const quorate = listQuorateHosts(run);
+  const isCutOff = quorate.every(({ segment }) => segment !== host.segment);
+  return quorate.length > 0 && (isCutOff || run.withoutCorosync.has(host.name));
+}
+
+/** Whether the guest is down, no node with its current data can be had, and one of them is missing in this way. */
+function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => boolean): boolean {
+  const holders = run.sim.world.hosts.filter(({ name }) =>
+    guest.copies.some(({ on, copy }) => on === name && copy.state === 'good'),
+  );
+  const isBeyondReach = (host: SimHost): boolean =>
+    isOutside(run, host) || (!host.on && (!alone.world.host(host.name)?.on || run.switchedOn.has(host.name)));
+
+  return guest.runsOn.length === 0 && holders.every(isBeyondReach) && holders.some(isMissing);
+}
+
+/** Whether a node that cannot be fenced might run the guest or the master, or might have fenced its only partner. */
+function waitsForFencing({ run, guest }: Case): boolean {
+  const { world, ganeti, faults } = run.sim;
+  const unfenced = world.hosts.filter(({ name }) => faults.fencingFails.has(name) && !ganeti.isOffline(name));
+  if (unfenced.length === 0) return false;
+
+  if (guest.runsOn.length > 0) return run.cluster.nodes === 2;
+  return (
+    ganeti.hostsWithLuxid().length === 0 ||
+    unfenced.some(({ ganetiName }) => ganetiName === guest.entry.primary_node)
+  );
+}
+
+/** Whether the guest is down during a pause, or because the node to which it had moved was shut down. */
+function isHeldByAdministrator({ run, guest }: Case): boolean {
+  const isClusterPaused = listQuorateHosts(run).some((host) => isPaused(host, run.nowMs, 0));
+  const isNodeShutDown = run.shutDown.has(run.sim.world.host(guest.entry.primary_node)?.name ?? '');
+  return guest.runsOn.length === 0 && (isClusterPaused || isNodeShutDown);
+}
