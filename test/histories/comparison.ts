@@ -30,7 +30,7 @@ export class Comparison {
 
   /** Whether the five minutes of some guest are running. */
   get isGuestOverdue(): boolean {
-    return this.#outages.values().some(({ exception }) => exception === undefined);
+    return [...this.#outages.values()].some(({ exception }) => exception === undefined);
   }
 
   /** Advances Ganeti alone to the time of the armed cluster, and compares the guests of both. */
