@@ -28,6 +28,7 @@ import type { SetupStep } from '../setup/rules/facts.ts';
 import { type FencingLevelPlan, planFencingLevels } from '../setup/rules/fencing-levels.ts';
 import { planMissingHookSymlinks } from '../setup/rules/hook-links.ts';
 import { hasManagedHostsLines, planHostsFiles } from '../setup/rules/hosts-file.ts';
+import { formatLongerOutages } from '../setup/rules/longer-outages.ts';
 import { planObserveOrArmedModeSwitch } from '../setup/rules/mode.ts';
 import { planNodeNameAttributes } from '../setup/rules/names.ts';
 import { mayTearDownCluster } from '../setup/rules/plan.ts';
@@ -56,19 +57,31 @@ export async function planSetup(
  *
  * The order matters: DRBD's fence-peer handler may be configured only while fencing is on.
  */
-function addMode(
-  plan: SetupPlan,
-  { facts, present, settings, isArmed, nodesOnly }: SetupRunWithMembershipPlan,
-): SetupPlan {
+function addMode(plan: SetupPlan, cluster: SetupRunWithMembershipPlan): SetupPlan {
+  const { facts, present, settings, isArmed, nodesOnly } = cluster;
   if (nodesOnly) return plan;
 
   const { outline, first, disable, last } = planObserveOrArmedModeSwitch(facts, settings.entries, present);
+  const isArming = isArmed && outline.length > 0;
+  if (isArming) printLongerOutages(cluster);
+
   const off = isArmed ? [] : planDisableFencePeerHandler(facts, facts.drbd);
   const on = isArmed ? planEnableFencePeerHandler(facts, facts.drbd) : [];
   return {
     outline: [...outline, ...plan.outline, ...listTexts([...off, ...on])],
     steps: [...first, ...off, ...disable, ...plan.steps, ...last, ...on],
   };
+}
+
+function printLongerOutages({ io, facts, remote, settings }: SetupRunWithMembershipPlan): void {
+  const note = formatLongerOutages({
+    facts,
+    drbd: facts.drbd,
+    members: facts.nodes.length - remote.length,
+    fencingMethods: settings.entries.devices.length,
+    tags: settings.record?.tags ?? [],
+  });
+  io.print(note);
 }
 
 function listTexts(steps: readonly { readonly text: string }[]): readonly string[] {

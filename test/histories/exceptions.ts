@@ -86,7 +86,7 @@ function waitsForFencing({ run, guest }: Case): boolean {
   const unfenced = world.hosts.filter(({ name }) => faults.fencingFails.has(name) && !ganeti.isOffline(name));
   if (unfenced.length === 0) return false;
 
-  if (guest.runsOn.length > 0) return run.cluster.nodes === 2;
+  if (guest.runsOn.length > 0) return run.cluster.nodes === 2 && run.cluster.variant !== 'quorum-device';
   return (
     ganeti.hostsWithLuxid().length === 0 ||
     unfenced.some(({ ganetiName }) => ganetiName === guest.entry.primary_node)

@@ -1,9 +1,9 @@
 // Collects the histories that end badly, groups them by the kind of failure, and saves each as a scenario file.
 
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type HistoryCluster, withoutDomain } from './clusters.ts';
-import { formatHistory, type History } from './history.ts';
+import { formatHistory, type History, parseHistory } from './history.ts';
 import type { Run } from './run.ts';
 
 export interface Finding {
@@ -30,6 +30,15 @@ export function describeFinding(
     ...failures,
   ];
   return { cluster: run.cluster, history, failures, scenario: run.toScenario(description.join('\n')) };
+}
+
+/** Returns the histories of this cluster that are saved anywhere below a folder. */
+export function readSavedHistories(folder: string, cluster: HistoryCluster): readonly History[] {
+  return globSync('**/*.txt', { cwd: folder }).flatMap((file) => {
+    const text = readFileSync(join(folder, file), 'utf8');
+    const [, name, history = ''] = /^Given this history of the cluster (\S+): (.*)\./.exec(text) ?? [];
+    return name === cluster.name ? [parseHistory(history)] : [];
+  });
 }
 
 /** Returns the first failure without its names, numbers and details. */

@@ -76,8 +76,8 @@ export async function playMove(run: Run, move: Move): Promise<void> {
   await pause.until(move.pauseMs);
 }
 
-/** Returns the failures of a history that has been played. If it has none so far, the advice is tried. */
-export async function concludeHistory(run: Run): Promise<readonly string[]> {
-  if (run.listFailures(true).length === 0) await followAdvice(run);
+/** Returns the failures of a history that has been played. If it has none so far, the advice can be tried. */
+export async function concludeHistory(run: Run, triesAdvice: boolean): Promise<readonly string[]> {
+  if (triesAdvice && run.listFailures(true).length === 0) await followAdvice(run);
   return run.listFailures(true);
 }

@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { LONGER_OUTAGES } from '../../src/setup/rules/longer-outages.ts';
 import { readText } from '../docs/project.ts';
 import { CLUSTERS } from './clusters.ts';
+import { EXCEPTIONS } from './exceptions.ts';
 import { findLimit, LIMITS } from './limits.ts';
 
 const TWO_WRITERS = 'invariant 9: web: two guests have written at the same time';
@@ -21,6 +23,30 @@ it('the manual lists the same limits as the histories', () => {
     section?.match(/(?<=^- \*\*).*?(?=\*\*)/gm),
     LIMITS.map(({ title }) => title),
   );
+});
+
+it('the manual, setup and the histories have the same cases in which arming makes an outage longer', () => {
+  const sections = readText('docs/explanation/failures.md').split(/^## /m);
+  const section = sections.find((text) => text.startsWith('When arming makes an outage longer'));
+  const rows = section?.match(/(?<=^\| ).*?(?= \|)/gm)?.slice(2);
+
+  assert.deepEqual(
+    rows,
+    Object.values(LONGER_OUTAGES).map(({ title }) => title),
+  );
+  assert.deepEqual(
+    rows,
+    EXCEPTIONS.map(({ name }) => LONGER_OUTAGES[name].title),
+  );
+});
+
+it('each example names a cluster on which the histories run', () => {
+  for (const { example } of [...LIMITS, ...EXCEPTIONS]) {
+    assert.ok(
+      CLUSTERS.some(({ name }) => name === example.cluster),
+      example.cluster,
+    );
+  }
 });
 
 it('two writers are excused only if a majority has formed without the lone survivor', () => {

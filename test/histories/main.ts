@@ -6,7 +6,7 @@ import { LONGER_OUTAGES } from '../../src/setup/rules/longer-outages.ts';
 import { PROJECT } from '../runner/files.ts';
 import { CLUSTERS, type HistoryCluster } from './clusters.ts';
 import { EXCEPTIONS, type ExceptionName } from './exceptions.ts';
-import { describeFinding, type Finding, Findings } from './findings.ts';
+import { describeFinding, type Finding, Findings, readSavedHistories } from './findings.ts';
 import { prepareCopies, restartForCopies } from './fork.ts';
 import {
   concludeHistory,
@@ -67,7 +67,11 @@ async function replay(
   for (const move of history) await playMove(run, move);
 
   const exceptions = [...(run.comparison?.reached ?? [])];
-  return { run, exceptions, finding: describeFinding(run, history, await concludeHistory(run)) };
+  return {
+    run,
+    exceptions,
+    finding: describeFinding(run, history, await concludeHistory(run, options.advice)),
+  };
 }
 
 async function runSamples(cluster: HistoryCluster): Promise<void> {
@@ -76,7 +80,7 @@ async function runSamples(cluster: HistoryCluster): Promise<void> {
   for (let index = 0; index < options.samples; index++) {
     const run = await Run.start(cluster, options.exact);
     const history = await playSample(run, `${options.seed} ${cluster.name} ${index}`);
-    const finding = describeFinding(run, history, await concludeHistory(run));
+    const finding = describeFinding(run, history, await concludeHistory(run, options.advice));
     if (finding !== undefined) found.push(finding);
   }
   console.log(
@@ -129,12 +133,32 @@ async function runAll(): Promise<boolean> {
     if (scopes.length === 0) continue;
     if (!isSelected(cluster, 'samples')) await replay(cluster, WARM_UP);
 
-    const search = new Search(await Run.start(cluster, options.exact), inCopy);
+    const search = new Search(await Run.start(cluster, options.exact), inCopy, options.advice);
     for (const scope of scopes) {
       await runScope(cluster, search, { ...scope, steps: options.steps ?? scope.steps });
     }
   }
 
+  return printSummary();
+}
+
+async function rerun(savedIn: string): Promise<boolean> {
+  const path = resolve(process.env.INIT_CWD ?? '.', savedIn);
+  const saved = clusters.flatMap((cluster) =>
+    readSavedHistories(path, cluster).map((history) => ({ cluster, history })),
+  );
+
+  for (const { cluster, history } of saved) {
+    const { finding } = await replay(cluster, history);
+    if (finding !== undefined) record([finding]);
+  }
+
+  console.log(`${saved.length} histories from ${path} were run again.`);
+  return saved.length > 0 && printSummary();
+}
+
+/** Prints what has failed, and returns whether the run has passed. */
+function printSummary(): boolean {
   console.log(['', ...findings.summarize()].join('\n'));
   for (const title of obsoleteLimits) {
     console.log(`The example of "${title}" no longer reaches that limit. Correct it, or remove the limit.`);
@@ -159,8 +183,13 @@ async function printReplay(history: History): Promise<boolean> {
   return finding === undefined;
 }
 
+function runAsAsked(): Promise<boolean> {
+  if (options.replay !== undefined) return printReplay(options.replay);
+  return options.rerun === undefined ? runAll() : rerun(options.rerun);
+}
+
 // The agents load modules on demand, and each copy would load them again.
 for (const file of globSync('src/**/*.ts', { cwd: PROJECT })) await import(join(PROJECT, file));
 
-const hasPassed = options.replay === undefined ? await runAll() : await printReplay(options.replay);
+const hasPassed = await runAsAsked();
 process.exitCode = hasPassed ? 0 : 1;

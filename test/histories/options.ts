@@ -13,6 +13,8 @@ export interface Options {
   readonly samples: number;
   readonly seed: string;
   readonly replay?: History;
+  readonly rerun?: string;
+  readonly advice: boolean;
   readonly exact: boolean;
   readonly output?: string;
 }
@@ -44,6 +46,8 @@ export function readOptions(): Options {
       'print one history as a scenario, such as "power-off h1 12s, boot h1"',
       parseReplay,
     )
+    .option('--rerun <folder>', 'run only the histories that an earlier run has saved in this folder')
+    .option('--no-advice', 'do not check the advice after each history, which saves time')
     .option('--exact', 'skip no idle time', false)
     .option('--output <folder>', 'save the failing histories here (default: a new folder in build/histories)')
     .parse()

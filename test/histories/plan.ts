@@ -53,6 +53,15 @@ const RACK: Scope = {
   hasShortPauses: false,
 };
 
+/** Histories in which the cluster switches a node on, whose daemons and watcher could then start a second writer. */
+const POWER_ON: Scope = {
+  name: 'power-on',
+  kinds: ['drop-out', 'drop-out-migrating', 'drop-out-and-lose-master', 'cut', 'heal'],
+  steps: 1,
+  hasAll: false,
+  hasShortPauses: false,
+};
+
 /** Histories in which the whole site starts, and one node is late. */
 const COLD_START: Scope = {
   name: 'cold-start',
@@ -72,16 +81,21 @@ const STOPPED: Scope = {
 };
 
 /** Returns the scopes of the default run. Each further step multiplies the time by three, or by ten with all outages. */
-export function listScopes({ nodes, isArmed }: HistoryCluster): readonly Scope[] {
+export function listScopes({ nodes, isArmed, variant }: HistoryCluster): readonly Scope[] {
   // One of two nodes that boots alone does nothing until the administrator lets it carry on.
   const kinds: readonly StepName[] = nodes === 2 ? ['power-off', 'boot', 'carry-on'] : ['power-off', 'boot'];
   const power = { kinds, hasAll: false };
   const outages = { kinds: OUTAGES, hasAll: true };
 
+  if (variant === 'readmitting') return [{ ...POWER_ON, steps: 2 }];
+  if (variant === 'quorum-device') {
+    return [COLD_START, POWER_ON, { name: 'outages', ...outages, hasShortPauses: false, steps: 2 }];
+  }
+
   return [
     { name: 'quick-power', ...power, hasShortPauses: true, steps: { 2: 4, 3: 3 }[nodes] ?? 2 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
-    ...(isArmed ? [COLD_START] : []),
+    ...(isArmed ? [COLD_START, POWER_ON] : []),
     ...(isArmed && nodes === 3 ? [GATE, STOPPED] : []),
     ...(isArmed && nodes === 5 ? [RACK] : []),
     ...(nodes === 3 ? [JOBS] : []),

@@ -38,6 +38,7 @@ export interface Level {
 export class Search {
   readonly #run: Run;
   readonly #inCopy: InCopy;
+  readonly #triesAdvice: boolean;
   /** By the text of the history. Scopes overlap, and no history is run twice. */
   readonly #visits = new Map<string, Visit>();
   /** Maps the state after a recovery to the state after the rest of the long pause. */
@@ -46,9 +47,10 @@ export class Search {
   readonly #solved = new Set<string>();
 
   /** `run` is a healthy cluster. Only copies of it are changed. */
-  constructor(run: Run, inCopy: InCopy) {
+  constructor(run: Run, inCopy: InCopy, triesAdvice: boolean) {
     this.#run = run;
     this.#inCopy = inCopy;
+    this.#triesAdvice = triesAdvice;
   }
 
   /** Runs all histories of a scope. */
@@ -140,7 +142,7 @@ export class Search {
     if (run.listFailures(true).length > 0) return end(true);
     visit.settled = fingerprintBoth(run);
     visit.beforeAdvice = fingerprint(run);
-    if (this.#advisedFrom.has(visit.beforeAdvice)) return visit;
+    if (!this.#triesAdvice || this.#advisedFrom.has(visit.beforeAdvice)) return visit;
 
     visit.advised = await followAdvice(run, this.#solved);
     return end(true);

@@ -42,7 +42,7 @@ const STEP_KINDS = {
   },
   cut: {
     hasAll: true,
-    isPossible: (_, { on, segment }) => on && segment === 0,
+    isPossible: isConnected,
     act: (run, { name }) => run.type(`cut ${name}`),
   },
   heal: {
@@ -72,8 +72,20 @@ const STEP_KINDS = {
       run.type(`power-on ${name}`);
     },
   },
+  'drop-out': { isPossible: isConnected, act: dropOut },
+  'drop-out-migrating': {
+    isPossible: (run, host) => isConnected(run, host) && findMigration(run, host) !== undefined,
+    act: async (run, host) => {
+      await migrateUntilArrival(run, host);
+      await dropOut(run, host);
+    },
+  },
+  'drop-out-and-lose-master': { isPossible: isConnected, act: dropOutAndLoseMaster },
   'cut-rack': { isPossible: isFirstInRack, act: (run, { name }) => run.type(`cut ${RACKS[name]}`) },
-  'restart-switch': { isPossible: isFirstInRack, act: restartSwitch },
+  'restart-switch': {
+    isPossible: isFirstInRack,
+    act: (run, { name }) => cutBriefly(run, RACKS[name] ?? name),
+  },
   'ups-and-slow-boot': { isPossible: isInService, act: (run, host) => restartSite(run, 'shutdown', host) },
   'blackout-and-slow-boot': {
     isPossible: isInService,
@@ -142,6 +154,10 @@ function isInService(run: Run, { on, name }: SimHost): boolean {
   return on && !run.stopping.has(name);
 }
 
+function isConnected(_: Run, { on, segment }: SimHost): boolean {
+  return on && segment === 0;
+}
+
 function isOnWithGanetiAlone({ comparison }: Run, host: SimHost): boolean {
   return (comparison?.alone.world.host(host.name) ?? host).on;
 }
@@ -163,10 +179,24 @@ function isFirstInRack({ sim: { world } }: Run, { name }: SimHost): boolean {
   return name in RACKS && world.hosts.every(({ segment }) => segment === 0);
 }
 
-async function restartSwitch(run: Run, { name }: SimHost): Promise<void> {
-  run.type(`cut ${RACKS[name]}`);
+/** Cuts hosts off just long enough to get them fenced. Nothing then keeps them from booting again. */
+async function cutBriefly(run: Run, hosts: string): Promise<void> {
+  run.type(`cut ${hosts}`);
   await run.wait(20_000);
-  run.type(`heal ${RACKS[name]}`);
+  run.type(`heal ${hosts}`);
+}
+
+function dropOut(run: Run, { name }: SimHost): Promise<void> {
+  return cutBriefly(run, name);
+}
+
+/** Cuts the power of the master at the moment when the cluster has switched a fenced node on. */
+async function dropOutAndLoseMaster(run: Run, host: SimHost): Promise<void> {
+  const limitMs = run.nowMs + 3 * 60_000;
+
+  await dropOut(run, host);
+  while (!host.on && run.nowMs < limitMs) await run.wait(500);
+  await takeStep(run, { name: 'power-off', target: findConsole(run)?.name ?? '' });
 }
 
 /** Takes all nodes down, and boots them again. The slow one needs four minutes more than the others. */
@@ -226,12 +256,16 @@ async function takeOverInBackup(run: Run, { name }: SimHost): Promise<void> {
   run.type(`master-failover ${name}`);
 }
 
-/** Cuts the power of a node when its guest has just arrived elsewhere, before Ganeti has recorded that. */
-async function dieMigrating(run: Run, host: SimHost): Promise<void> {
+/** Migrates the guest of a node, and returns when it has just arrived, before Ganeti has recorded that. */
+async function migrateUntilArrival(run: Run, host: SimHost): Promise<void> {
   const limitMs = run.nowMs + 30_000;
 
   startMigration(run, host);
   while (findMigration(run, host) !== undefined && run.nowMs < limitMs) await run.wait(50);
+}
+
+async function dieMigrating(run: Run, host: SimHost): Promise<void> {
+  await migrateUntilArrival(run, host);
   run.type(`power-off ${host.name}`);
 }
 

@@ -2,8 +2,26 @@
 //
 // docs/explanation/failures.md has the same table, and `npm run histories` checks that there is no other case.
 
+import { readSetting } from '../../cluster/rules/setting-tags.ts';
+import type { DrbdHandlerSetupFacts } from './drbd.ts';
+import type { SetupFacts } from './facts.ts';
+import { findMasterHostReport } from './remote.ts';
+import { hasQuorumDevice, wantsWatchdog } from './watchdog.ts';
+
+/** A cluster that setup is about to arm. */
+export interface ClusterToArm {
+  readonly facts: SetupFacts;
+  readonly drbd: Pick<DrbdHandlerSetupFacts, 'parameters'>;
+  /** The number of nodes that vote in Corosync. */
+  readonly members: number;
+  /** The number of fencing methods in the configuration file, such as BMCs and PDUs. */
+  readonly fencingMethods: number;
+  /** The cluster tags that will store the settings. */
+  readonly tags: readonly string[];
+}
+
 /** The properties of a cluster that decide which cases apply to it. */
-export interface OutageFacts {
+interface OutageFacts {
   readonly hasDrbd: boolean;
   /** Whether the cluster has two members and no quorum device. */
   readonly isPairWithoutArbiter: boolean;
@@ -60,8 +78,22 @@ function describePulledPlug(facts: OutageFacts): string | undefined {
     : `${cause}, its guests and the master role wait until you run gnt-ha recover`;
 }
 
+function collectOutageFacts({ facts, drbd, members, fencingMethods, tags }: ClusterToArm): OutageFacts {
+  const hadArbiter = hasQuorumDevice(findMasterHostReport(facts)?.corosyncConf ?? '');
+  const hasArbiter = facts.qdevice === undefined ? hadArbiter : facts.qdevice !== false;
+
+  return {
+    hasDrbd: drbd.parameters?.isEnabled !== false,
+    isPairWithoutArbiter: members === 2 && !hasArbiter,
+    hasWatchdog: wantsWatchdog(facts),
+    hasSecondDevice: fencingMethods > 1,
+    powersOn: readSetting(tags, 'nodes.on-return') !== 'offline',
+  };
+}
+
 /** Returns the note with which setup names the cases that apply to a cluster, before it arms that cluster. */
-export function formatLongerOutages(facts: OutageFacts): string {
+export function formatLongerOutages(cluster: ClusterToArm): string {
+  const facts = collectOutageFacts(cluster);
   const rows = Object.values<LongerOutage>(LONGER_OUTAGES).flatMap(({ title, describeCost }) => {
     const cost = describeCost(facts);
     return cost === undefined ? [] : [`  ${title}: ${cost}.\n`];

@@ -187,7 +187,7 @@ step('a dead master waits for recover, too, and another node sends the message',
 
 step('armed by a second setup, the cluster needs no person for a failover', async (t) => {
   const master = await masterOf(lab);
-  await run(t, master, `${setupCommand(lab.hosts)} --yes`, /ARM the cluster.*exit 0\n$/s);
+  await run(t, master, `${setupCommand(lab.hosts)} --yes`, /Quorum is lost: .*ARM the cluster.*exit 0\n$/s);
   assert.match(await waitForStatus(lab, /^instances +2 running; 2 protected$/m, 150_000), /^mode +armed/m);
   const victim = (await listInstances(lab, master)).get('shop')?.host ?? '';
   const mark = markNow(lab);
