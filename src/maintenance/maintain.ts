@@ -8,7 +8,7 @@ import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
-import type { InstanceMove, MaintenanceFacts } from './rules/facts.ts';
+import type { InstanceMove, MaintenanceFacts, MoveResult } from './rules/facts.ts';
 import { listMigrationRequests } from './rules/moves.ts';
 import { predictMaintenanceSteps, predictNodeEvacuation } from './rules/predict.ts';
 import { decideEnterMaintenance, decideLeaveMaintenance, type MaintenanceStep } from './rules/steps.ts';
@@ -33,17 +33,15 @@ const DECIDE = { on: decideEnterMaintenance, off: decideLeaveMaintenance };
  * so the same command continues after an interruption.
  */
 export function runMaintenance(session: NodeMaintenanceSession, wanted: Direction): Promise<Attempt> {
-  const settled = new Map<string, Attempt>();
+  const settled = new Map<string, MoveResult>();
   return repeatUntilDone(session, () => runMaintenanceStep({ ...session, wanted, settled }));
 }
 
 /** A request to begin or end the maintenance of one node. */
 interface MaintenanceRequest extends NodeMaintenanceSession {
   readonly wanted: Direction;
-  /**
-   * The result of each instance's move so far, by instance name. Instances in this map are not moved again.
-   */
-  readonly settled: Map<string, Attempt>;
+  /** The result of each instance's move so far, by instance name. */
+  readonly settled: Map<string, MoveResult>;
 }
 
 /** Observes the node, and takes the next step of its maintenance. */
@@ -153,7 +151,12 @@ async function runMoves(
     if (isUnsyncedMirrorFailure(attempt)) {
       unsynced.push(instance);
     } else {
-      request.settled.set(instance, attempt);
+      const earlier = request.settled.get(instance)?.targets ?? [];
+      const target = moves.find((move) => move.instance === instance)?.target;
+      request.settled.set(
+        instance,
+        target === undefined ? attempt : { ...attempt, targets: [...earlier, target] },
+      );
     }
   }
   if (unsynced.length === 0) return RUN_NEXT_STEP_NOW;

@@ -6,7 +6,6 @@ import { isNodeHealthyMember } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
 import { hasQuorum } from '../cluster/rules/snapshot.ts';
-import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK_FILE } from '../env/paths.ts';
 import { queryNodes } from '../ganeti/queries.ts';
@@ -20,6 +19,7 @@ import { withLock } from '../state/lock.ts';
 import { isInMaintenance, SHUTDOWN_TAG } from '../state/maintenance-tags.ts';
 import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import { runMaintenanceStep } from './maintain.ts';
+import type { MoveResult } from './rules/facts.ts';
 import { type NodeShutdownState, planShutdownActions, type ShutdownAction } from './rules/shutdown.ts';
 import {
   buildWaitAndRetryResult,
@@ -50,7 +50,7 @@ const RETRY_MS = 5 * 60_000;
  */
 interface OpenMaintenance {
   readonly kind: ShutdownAction['kind'];
-  readonly settled: Map<string, Attempt>;
+  readonly settled: Map<string, MoveResult>;
   waitsFor: string;
 }
 

@@ -117,6 +117,16 @@ export interface PlacementFacts {
    * every node is assumed to be able to run every instance.
    */
   readonly survey?: UnmetRequirementsByNode | undefined;
+  /** The requests of guests that are down. They get their memory before any other request is placed. */
+  readonly reserved?: readonly PlacementRequest[];
+}
+
+/** The nodes on which the earlier attempts of a move have failed. */
+export interface FailedTargets {
+  /** All these nodes. They are chosen after all others, in this order. */
+  readonly tried: readonly string[];
+  /** The nodes in `tried` that must not be tried again yet. */
+  readonly resting: readonly string[];
 }
 
 /** The free resources that an instance needs on one node, in MiB. Ganeti refuses its job without them. */

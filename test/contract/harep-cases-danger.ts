@@ -34,14 +34,14 @@ export const DANGERS: readonly HarepCase[] = [
     title: 'reinstalls a stopped plain instance on empty disks although its node is only drained',
     cluster: clusterWith([instance('plain', 'db1', 'h4', { adminState: 'down' })]),
     harep: { instances: ['db1 on h1 (down): RECREATE_DISKS, REINSTALL; result reinstall success (1)'] },
-    ours: { instances: ['db1 on h1 (down): MOVE; result migrate success (1)'] },
+    ours: { instances: ['db1 on h4 (down): nothing; no tag'] },
     differs: 'No instance is reinstalled while a running node has its only copy',
   },
   {
     title: 'tries to reinstall a running plain instance because its node is not vm_capable, and fails',
     cluster: clusterWith([instance('plain', 'db1', 'h6')]),
     harep: { instances: ['db1 on h6: RECREATE_DISKS!, REINSTALL!; result reinstall failure (1)'] },
-    ours: { instances: ['db1 on h1: MOVE; result failover success (1)'] },
+    ours: { instances: ['db1 on h6: nothing; no tag'] },
     differs: 'No instance is reinstalled while a running node has its only copy',
   },
   {

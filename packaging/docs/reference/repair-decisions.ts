@@ -68,7 +68,7 @@ const END = `## Exceptions
 - An instance that you have stopped stays stopped.
 - An instance that should be running but is down is started. Every repair policy allows this.
 - [What the nodes report](../explanation/data-safety.md) about an instance can block any step, and so can an [outdated DRBD copy](../how-to/drbd.md).
-- To copy an instance to another node, Ganeti stops it.
+- Local disks are copied to another node only after a [hardware fault](../how-to/hardware-faults.md) or repeated failed starts, because Ganeti stops the instance meanwhile.
 - "It may be running" means that the instance may still be running on the offline node. Fence that node, or set it online with \`gnt-ha readmit NODE\`.
 - "Undrain the secondary" means that only the secondary node has a good copy, and Ganeti starts nothing on a drained node.
 `;

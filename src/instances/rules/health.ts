@@ -30,6 +30,14 @@ export function isGuestAbsent(state: InstanceState): boolean {
   return state.kind === 'down' || state.kind === 'paused' || state.kind === 'unknown';
 }
 
+/**
+ * Whether a guest that should run may have to boot again, and so needs free memory. That includes an
+ * `interrupted` guest, because a failed start leaves this state until its process is killed.
+ */
+export function isAwaitingStart(state: InstanceState): boolean {
+  return state.kind === 'interrupted' || (isGuestAbsent(state) && state.kind !== 'paused');
+}
+
 /** Whether the instance is known to run on no node, for whatever reason. */
 export function isStopped({ kind }: InstanceState): boolean {
   return kind === 'stopped' || kind === 'user-down' || kind === 'down';

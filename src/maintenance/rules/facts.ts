@@ -38,6 +38,9 @@ export interface InstanceMaintenanceFacts
   readonly tags: readonly string[];
 }
 
+/** The result of an instance's latest move, with the targets of all its moves in this command. */
+export type MoveResult = Attempt & { readonly targets?: readonly string[] };
+
 /** The input of `decideEnterMaintenance` and `decideLeaveMaintenance`. */
 export interface MaintenanceFacts {
   readonly node: NodeUnderMaintenance;
@@ -60,7 +63,7 @@ export interface MaintenanceFacts {
   readonly hasSuccessor: boolean;
   readonly permissionContext: PermissionContext;
   /** The result of each instance that this command has already handled. */
-  readonly settled: ReadonlyMap<string, Attempt>;
+  readonly settled: ReadonlyMap<string, MoveResult>;
   /** Whether an instance that cannot migrate may be stopped (`--failover`). */
   readonly mayStop: boolean;
   /**

@@ -1,9 +1,17 @@
 // Plans where the instances of a node go during its maintenance, and how they return afterwards.
 
-import { isStopped } from '../../instances/rules/health.ts';
-import type { PlacementFacts, PlacementRequest, PlacementResult } from '../../placement/facts.ts';
+import type { ConfiguredNode } from '../../ganeti/instances.ts';
+import { isAwaitingStart, isStopped } from '../../instances/rules/health.ts';
+import type {
+  FailedTargets,
+  PlacementFacts,
+  PlacementRequest,
+  PlacementResult,
+} from '../../placement/facts.ts';
 import { breaksInstancePolicy, describeBrokenRules } from '../../placement/rules/broken-rules.ts';
+import { isNextTargetReady, orderFailedTargets } from '../../placement/rules/next-target.ts';
 import { findReasonsNotToMigrateBack, placeInstances } from '../../placement/rules/place.ts';
+import { readRepairTagState } from '../../repair/tags.ts';
 import type {
   InstanceMaintenanceFacts,
   InstanceMove,
@@ -28,17 +36,65 @@ function listRunningOnNode({ node, instances }: MaintenanceFacts): readonly Inst
   return instances.filter(({ state, primary }) => state.kind === 'running' && primary === node.name);
 }
 
+/**
+ * Returns the requests that keep planned moves from taking the memory of guests that are down. Such a guest
+ * needs its own node, or the target of its failover if that node is offline.
+ * Scenario: `no-migration-takes-the-memory-of-a-guest-that-is-retried`.
+ */
+export function listReservations(
+  instances: readonly InstanceMaintenanceFacts[],
+  nodes: readonly Pick<ConfiguredNode, 'name' | 'group' | 'offline'>[],
+): readonly PlacementRequest[] {
+  const down = instances.filter(({ shouldRun, state }) => shouldRun && isAwaitingStart(state));
+  const requests: PlacementRequest[] = [];
+
+  for (const { name: instance, storage, state, primary, secondary, memory, tags } of down) {
+    const { group = '', offline = false } = nodes.find(({ name }) => name === primary) ?? {};
+    const isUnderRepair = state.kind === 'busy' || readRepairTagState(tags).active !== undefined;
+    const need = { memory, disk: 0, not: [] };
+
+    if (!offline) {
+      requests.push({ instance, group, move: 'none', needs: [{ ...need, on: primary }] });
+    } else if (isUnderRepair && storage !== 'local') {
+      requests.push({ instance, group, move: 'cold', needs: [{ ...need, on: secondary }] });
+    }
+  }
+  return requests;
+}
+
 /** Returns a placement request for each running instance that still has to migrate off the node. */
 export function listMigrationRequests(facts: MaintenanceFacts): readonly PlacementRequest[] {
-  const { node, settled, tried } = facts;
-
   return listRunningOnNode(facts)
-    .filter(({ name, storage }) => storage !== 'local' && !settled.has(name))
+    .filter(({ name, storage }) => storage !== 'local' && mayTryTarget(name, facts))
     .map(({ name, storage, primary, secondary, memory }) => {
+      const { tried, resting } = findFailedTargets(name, facts);
       const on = storage === 'mirrored' ? secondary : undefined;
-      const needs = [{ memory, disk: 0, on, not: [primary] }];
-      return { instance: name, group: node.group, move: 'live', needs, tried: tried?.get(name) };
+      const needs = [{ memory, disk: 0, on, not: [primary, ...resting] }];
+      return { instance: name, group: facts.node.group, move: 'live', needs, tried };
     });
+}
+
+/**
+ * Whether this command has yet to move the instance, or its last migration has failed in Ganeti. A job that
+ * somebody has canceled is not repeated.
+ */
+function mayTryTarget(instance: string, { settled, tried }: MaintenanceFacts): boolean {
+  const result = settled.get(instance);
+  if (result === undefined) return true;
+
+  const lastTarget = result.targets?.at(-1);
+  return lastTarget !== undefined && tried?.get(instance)?.includes(lastTarget) === true;
+}
+
+/**
+ * Returns the failed targets of an instance. A node that this command has tried rests until the next command,
+ * because an administrator or a shutdown is waiting for the result.
+ * Scenario: `a-maintenance-tries-each-target-once`.
+ */
+function findFailedTargets(instance: string, { settled, tried }: MaintenanceFacts): FailedTargets {
+  const inQueue = tried?.get(instance) ?? [];
+  const own = settled.get(instance)?.targets ?? [];
+  return orderFailedTargets([...inQueue, ...own].map((node) => ({ node, isResting: own.includes(node) })));
 }
 
 /**
@@ -51,17 +107,19 @@ export function planMovesOffNode(facts: MaintenanceFacts): DeparturePlan {
   const left: string[] = [];
 
   for (const instance of listRunningOnNode(facts)) {
+    const placement = placements.get(instance.name);
+    const hasTarget = isNextTargetReady(placement, findFailedTargets(instance.name, facts));
+
     const attempt = settled.get(instance.name);
-    if (attempt !== undefined) {
+    if (attempt !== undefined && !hasTarget) {
       const why = attempt.kind === 'done' ? 'its job has not moved it' : attempt.message;
       left.push(`${instance.name} (${why})`);
       continue;
     }
     if (instance.resyncPercent !== undefined) continue;
 
-    const placement = placements.get(instance.name);
     if (hasTargetNode(placement) || mayStop) {
-      moves.push(planDeparture(instance, placement, places));
+      moves.push(planDeparture(instance, placement, facts));
     } else {
       left.push(`${instance.name} (${explainWhyInstanceCannotMigrate(instance, placement, places)})`);
     }
@@ -79,16 +137,17 @@ function hasTargetNode(placement: PlacementResult | undefined): boolean {
 function planDeparture(
   instance: InstanceMaintenanceFacts,
   placement: PlacementResult | undefined,
-  places: PlacementFacts,
+  { places, settled }: MaintenanceFacts,
 ): InstanceMove {
   const { name, storage, primary, tags } = instance;
   const place = placement?.kind === 'fits' ? placement : undefined;
   const broken = place?.broken ?? [];
 
   // Keep the instance's original node across several maintenances. After moving from A to B and on to C, the
-  // instance returns to A.
+  // instance returns to A. After a failed attempt, the tags name that attempt's target instead of B.
   const earlier = parseTemporaryMoveTags(tags);
-  const home = earlier?.at === primary ? earlier.home : primary;
+  const expectedAt = [primary, settled.get(name)?.targets?.at(-1)];
+  const home = earlier?.at !== undefined && expectedAt.includes(earlier.at) ? earlier.home : primary;
   const set = formatTemporaryMoveTags({ home, at: place?.node ?? primary });
 
   const move = {

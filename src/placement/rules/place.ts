@@ -53,17 +53,30 @@ export function placeInstances(facts: PlacementFacts, requests: readonly Placeme
   const rounds = requests.length <= MAX_REORDERED ? MAX_REORDERINGS : 0;
   for (let round = 0; round < rounds; round++) {
     const badlyPlaced = order.filter(
-      ({ instance, move }) => move !== 'none' && !isWellPlaced(last.get(instance)),
+      (request) => (request.move !== 'none' || isStart(request)) && !isWellPlaced(last.get(request.instance)),
     );
     const isOrderUnchanged = badlyPlaced.every((request, index) => order[index] === request);
     if (isOrderUnchanged) break;
 
-    order = [...new Set([...badlyPlaced, ...order])];
+    // Migrations stay last, because their demand depends on which guests have yet to boot on a node.
+    order = [...new Set([...badlyPlaced, ...order])].sort(
+      (left, right) => Number(left.move === 'live') - Number(right.move === 'live'),
+    );
     last = new Placer(facts).placeInOrder(order);
     if (isBetter(last, best)) best = last;
   }
 
   return shareMemory(facts, requests, best);
+}
+
+/** Whether a request is for a guest that boots on the node where it already is. */
+function isStart({ move, needs }: PlacementRequest): boolean {
+  return move === 'none' && needs[0]?.on !== undefined;
+}
+
+/** Whether a request is for a guest that boots with its existing disks, on any node. */
+function isBoot(request: PlacementRequest): boolean {
+  return (request.move === 'cold' || isStart(request)) && request.needs.some(({ memory }) => memory > 0);
 }
 
 /**
@@ -121,10 +134,10 @@ function listStartingGuests(
 ): readonly StartingGuest[] {
   const guests: StartingGuest[] = [];
 
-  for (const { instance, move, needs } of requests) {
+  for (const { instance, needs } of requests.filter(isBoot)) {
     const [need] = needs;
     const fit = placements.get(instance);
-    if (move !== 'cold' || fit?.kind !== 'fits' || !need?.memory) continue;
+    if (fit?.kind !== 'fits' || need === undefined) continue;
 
     const { memory } = computeDemand(facts, fit.node ?? '', instance, need);
     const maxMemory = facts.layout?.instances.get(instance)?.memory ?? memory;
@@ -191,8 +204,9 @@ function listBrokenRules(placements: Placements): readonly ViolatedPlacementRule
 }
 
 /**
- * Finds the instances that should not move back to their original node, `home`. There are two reasons:
+ * Finds the instances that should not move back to their original node, `home`. There are three reasons:
  * - That node lacks something that the instance needs, such as a bridge.
+ * - The instance would take memory that is reserved for a guest that is down.
  * - The instance would break the placement rules more seriously there than on its current node.
  *
  * Each instance that may move back adds to the load of `home` before the next one is checked.
@@ -221,7 +235,8 @@ export function findReasonsNotToMigrateBack(
     } else if (compareBrokenRules(brokenAtHome, brokenNow) > 0) {
       objections.set(instance, describeBrokenRules(brokenAtHome));
     } else {
-      placer.move(instance, home);
+      const returned = placer.moveBack(instance, home);
+      if (returned.kind === 'no-place') objections.set(instance, returned.because);
     }
   }
   return objections;
@@ -231,6 +246,8 @@ export function findReasonsNotToMigrateBack(
 interface Room extends TargetNode {
   readonly free: Resources | undefined;
   instances: number;
+  /** Whether memory is reserved here for a guest that has yet to boot. */
+  isAwaited?: boolean;
 }
 
 /** A possible node for an instance, and the soft rules that the instance would break there. */
@@ -259,6 +276,23 @@ class Placer {
       return { ...target, free: target.free && { ...target.free, hugeMemory } };
     });
     this.#loads = new Map(facts.layout?.nodes);
+    this.placeInOrder(facts.reserved ?? []);
+  }
+
+  /** Moves an instance to `home` in this plan, unless it would take reserved memory there. */
+  moveBack(instance: string, home: string): PlacementResult {
+    const room = this.#rooms.find(({ name }) => name === home);
+    const original = this.#facts.layout?.instances.get(instance);
+
+    if (room?.isAwaited && room.free !== undefined && original?.adminState === 'up') {
+      if (room.free.memory < original.memory) {
+        return toNoPlace(`the memory of ${home} is reserved for an instance that is down`);
+      }
+      room.free.memory -= original.memory;
+    }
+
+    this.move(instance, home);
+    return { kind: 'fits', node: home, broken: [] };
   }
 
   placeInOrder(requests: readonly PlacementRequest[]): Placements {
@@ -326,7 +360,7 @@ class Placer {
         this.move(instance, undefined);
         return choice;
       }
-      chosen.push({ ...choice, demand: computeDemand(this.#facts, choice.room.name, instance, need) });
+      chosen.push({ ...choice, demand: this.#computeDemandOn(choice.room, request, need) });
     }
     for (const reservation of chosen) reserve(reservation, request);
 
@@ -361,7 +395,7 @@ class Placer {
     if (allowed.length === 0) return toNoPlace(`it cannot migrate: ${assessed[0]?.broken[0]?.text}`);
 
     const available = allowed.filter(({ room }) => !taken.some((choice) => choice.room === room));
-    const fitting = available.filter(({ room }) => this.#hasRoom(room, instance, need));
+    const fitting = available.filter(({ room }) => this.#hasRoom(room, request, need));
     const best = selectBest(this.#prefer(fitting, request), need, advice?.get(instance));
     if (best !== undefined) return best;
 
@@ -373,7 +407,7 @@ class Placer {
     }
 
     if (unreported.length === allowed.length) return toNoPlace('no possible node reports its free resources');
-    return toNoPlace(describeShortage(computeDemand(this.#facts, capable[0]?.name ?? '', instance, need)));
+    return toNoPlace(describeShortage(this.#computeDemandOn(capable[0], request, need)));
   }
 
   /**
@@ -399,12 +433,24 @@ class Placer {
     return findUnmetRequirement(this.#facts.survey, instance, node, getsDisks);
   }
 
-  #hasRoom({ name, free }: Room, instance: string, need: InstanceResourceNeed): boolean {
+  #hasRoom(room: Room, request: PlacementRequest, need: InstanceResourceNeed): boolean {
     // Ganeti requires `minmem` of ordinary memory to be free, even for a guest on huge pages.
+    const { free } = room;
     if (free === undefined || free.memory < need.memory) return false;
 
-    const demand = computeDemand(this.#facts, name, instance, need);
+    const demand = this.#computeDemandOn(room, request, need);
     return RESOURCES.every((resource) => free[resource] >= demand[resource]);
+  }
+
+  #computeDemandOn(
+    room: Room | undefined,
+    { instance, move }: PlacementRequest,
+    need: InstanceResourceNeed,
+  ): Resources {
+    // Ganeti shrinks a migrating guest only to the target's free memory, which includes what we have reserved.
+    const maxMemory = this.#facts.layout?.instances.get(instance)?.memory ?? need.memory;
+    const memory = move === 'live' && room?.isAwaited ? maxMemory : need.memory;
+    return computeDemand(this.#facts, room?.name ?? '', instance, { ...need, memory });
   }
 
   /**
@@ -440,8 +486,9 @@ class Placer {
 }
 
 /** Subtracts what an instance needs from the free resources of its chosen node. */
-function reserve({ room, demand }: Reservation, { move }: PlacementRequest): void {
-  if (move !== 'none') room.instances += 1;
+function reserve({ room, demand }: Reservation, request: PlacementRequest): void {
+  if (request.move !== 'none') room.instances += 1;
+  if (isBoot(request)) room.isAwaited = true;
   if (room.free === undefined) return;
 
   for (const resource of RESOURCES) room.free[resource] -= demand[resource];

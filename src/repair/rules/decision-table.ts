@@ -54,8 +54,12 @@ const MIGRATE: DecisionTableOutcome = { kind: 'broken', step: 'migrate', type: '
 
 const FAILOVER: DecisionTableOutcome = { kind: 'broken', step: 'failover', type: 'failover' };
 
-/** The outcome for local disks on a drained node. The instance is stopped while they are copied. */
-const MOVE: DecisionTableOutcome = { kind: 'broken', step: 'move', type: 'failover' };
+/**
+ * The outcome for local disks on a node that is evacuated for a fault. The instance is stopped while they are
+ * copied, which a mere drain does not justify.
+ * Scenario: `a-drain-does-not-stop-a-guest-with-local-disks`.
+ */
+export const COPY_LOCAL_DISKS: DecisionTableOutcome = { kind: 'broken', step: 'move', type: 'failover' };
 
 /** The outcome if no copy of the data can be reached. */
 const REINSTALL: DecisionTableOutcome = { kind: 'broken', step: 'reinstall', type: 'reinstall' };
@@ -65,7 +69,7 @@ export const NON_DRBD_REPAIR_DECISIONS: Readonly<
   Record<Exclude<StorageKind, 'mirrored'>, Readonly<Record<DecisionTableNodeState, DecisionTableOutcome>>>
 > = {
   shared: { online: HEALTHY, drained: MIGRATE, dead: FAILOVER, 'offline-running': RUNS, unknown: UNKNOWN },
-  local: { online: HEALTHY, drained: MOVE, dead: REINSTALL, 'offline-running': RUNS, unknown: UNKNOWN },
+  local: { online: HEALTHY, drained: HEALTHY, dead: REINSTALL, 'offline-running': RUNS, unknown: UNKNOWN },
 };
 
 /** The decision table for DRBD, by the state of the primary node and then of the secondary node. */

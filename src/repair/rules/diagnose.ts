@@ -18,6 +18,7 @@ import type {
 } from '../facts.ts';
 import { STORAGE_KIND_BY_DISK_TEMPLATE } from '../facts.ts';
 import {
+  COPY_LOCAL_DISKS,
   type DecisionTableNodeState,
   type DecisionTableOutcome,
   DRBD_REPAIR_DECISIONS,
@@ -298,6 +299,9 @@ function findOutcome(
 ): DecisionTableOutcome {
   const storage = getStorageKind(instance);
   const primaryState = findTableState(primary);
+
+  const isEvacuated = primaryState === 'drained' && findEvacuationMode(primary.tags) !== undefined;
+  if (storage === 'local' && isEvacuated) return COPY_LOCAL_DISKS;
   if (storage === 'shared' || storage === 'local') return NON_DRBD_REPAIR_DECISIONS[storage][primaryState];
 
   const secondaryState = secondary === undefined ? 'online' : findTableState(secondary);

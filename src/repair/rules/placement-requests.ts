@@ -1,7 +1,7 @@
 // Translates repair steps into requests for `src/placement`.
 
 import type { InstanceResourceNeed, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
-import type { RepairFacts, RepairInstance, RepairStepKind, RetryNodePreferences } from '../facts.ts';
+import type { RepairFacts, RepairInstance, RepairStepKind } from '../facts.ts';
 import { indexOnlineNodesByNodeGroup } from './diagnose.ts';
 
 /** Returns the input of the placement rules, with the online nodes as targets. */
@@ -23,19 +23,11 @@ export function toPlacementRequest(
   instance: RepairInstance,
   step: RepairStepKind,
   willRun: boolean,
-  { tried, resting = [], givesWay }: Partial<RetryNodePreferences> = {},
 ): PlacementRequest {
-  const excluded = givesWay ? resting : [];
-  const needs = listNeeds(step, instance, willRun).map((need) => ({
-    ...need,
-    not: [...need.not, ...excluded],
-  }));
-
   return {
     instance: instance.name,
     group: nodes.get(instance.primary)?.group ?? '',
-    needs,
-    tried,
+    needs: listNeeds(step, instance, willRun),
     move: classifyMove(step, instance),
     isCopied: step === 'move',
   };
@@ -81,9 +73,7 @@ function listNeeds(
 
   switch (step) {
     case 'start':
-      // A start reserves no resources: the guest has run on this node before, and Ganeti checks the memory
-      // itself.
-      return [];
+      return [{ memory, disk: 0, on: primary, not: [] }];
     case 'replace-secondary':
       return [{ memory: 0, disk, on: undefined, not: ownNodes }];
     case 'migrate':

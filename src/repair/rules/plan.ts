@@ -8,7 +8,8 @@ import {
 } from '../../permissions/rules/table.ts';
 import type { PlacementRequest, PlacementResult, SuccessfulPlacement } from '../../placement/facts.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
-import { placeInstances } from '../../placement/rules/place.ts';
+import { isNextTargetReady } from '../../placement/rules/next-target.ts';
+import { type Placements, placeInstances } from '../../placement/rules/place.ts';
 import type {
   InstanceRepairPlan,
   RepairAction,
@@ -36,12 +37,7 @@ import {
 } from './diagnose.ts';
 import { indexJobs, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
 import { findWhyRepairStepIsForbidden } from './permission.ts';
-import {
-  listNodesOfInstance,
-  pinRequestToJobTargetNode,
-  toPlacementFacts,
-  toPlacementRequest,
-} from './placement-requests.ts';
+import { listNodesOfInstance, toPlacementFacts, toPlacementRequest } from './placement-requests.ts';
 import {
   compareByRepairPriority,
   createPolicyLookup,
@@ -49,9 +45,8 @@ import {
   findExpiredSuspensions,
   listTagWarnings,
   mayStartRepair,
-  type RepairPrioritySortKey,
 } from './policy.ts';
-import { countTrailingMatchingJobs } from './restart.ts';
+import { type DecidedCase, listRequests, type RankedCase } from './reservations.ts';
 
 /**
  * Returns the instance's nodes that are not dead. Repairing the instance counts towards the limit on parallel
@@ -61,8 +56,42 @@ function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes'
   return listNodesOfInstance(instance).filter((name) => nodes.get(name)?.state !== 'dead');
 }
 
-interface DecidedCase extends InstanceRepairFacts {
-  readonly decided: InstanceRepairDecision;
+/**
+ * Finds room for all repairs. A retry that finds no target falls back to a start or a wait. That changes what
+ * it reserves, so the placement is then repeated.
+ */
+function placeRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly DecidedCase[] {
+  let current = cases;
+
+  for (;;) {
+    const placements = placeInstances(toPlacementFacts(facts), listRequests(current, facts));
+    const fallbacks = listRetryFallbacks(current, placements);
+    if (fallbacks.size === 0) {
+      return current.map((entry) => ({ ...entry, decided: applyPlacement(entry, placements, facts) }));
+    }
+
+    current = current.map((entry) => ({ ...entry, decided: fallbacks.get(entry) ?? entry.decided }));
+  }
+}
+
+/**
+ * Returns the new decisions of the retries that have no target now. Those that occupy a resting node are
+ * returned first and alone, because they may release the room that the others lack.
+ */
+function listRetryFallbacks(
+  cases: readonly DecidedCase[],
+  placements: Placements,
+): ReadonlyMap<DecidedCase, InstanceRepairDecision> {
+  const resting = new Map<DecidedCase, InstanceRepairDecision>();
+  const unplaced = new Map<DecidedCase, InstanceRepairDecision>();
+
+  for (const entry of cases) {
+    const placement = placements.get(entry.instance.name);
+    const fallback = decideRetryFallback(entry.decided, placement);
+    const group = placement?.kind === 'fits' ? resting : unplaced;
+    if (fallback !== undefined) group.set(entry, fallback);
+  }
+  return resting.size > 0 ? resting : unplaced;
 }
 
 /**
@@ -75,12 +104,10 @@ function scheduleRepairs(
   cases: readonly DecidedCase[],
   facts: RepairFacts,
 ): readonly InstanceRepairDecision[] {
-  const placements = placeInstances(toPlacementFacts(facts), listRequests(cases, facts));
   const running = countRunning(cases, facts);
   const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
 
-  return cases.map(({ instance, decided }) => {
-    const placed = applyPlacement(decided, instance, placements.get(instance.name));
+  return placeRepairs(cases, facts).map(({ instance, decided: placed }, index) => {
     const { action, state } = placed;
     if (action.kind !== 'repair') return placed;
 
@@ -95,7 +122,7 @@ function scheduleRepairs(
     if (limitWait !== undefined) {
       return createWaitDecision(state, {
         ...limitWait,
-        because: `${decided.because}; it waits: ${limitWait.because}`,
+        because: `${cases[index]?.decided.because}; it waits: ${limitWait.because}`,
       });
     }
 
@@ -109,20 +136,21 @@ function createsDisks(step: RepairStepKind): boolean {
   return step === 'replace-secondary' || step === 'reinstall';
 }
 
-/**
- * Adds the chosen target nodes to a repair decision. If no node is available now, the instance waits or is
- * started on its current node.
- */
+/** Adds the chosen target nodes to a repair decision. If no node is available now, the instance waits. */
 function applyPlacement(
-  decided: InstanceRepairDecision,
-  instance: RepairInstance,
-  placement: PlacementResult | undefined,
+  instanceCase: DecidedCase,
+  placements: Placements,
+  facts: RepairFacts,
 ): InstanceRepairDecision {
+  const { instance, diagnosis, decided } = instanceCase;
   const { action, state } = decided;
-  if (placement === undefined) return decided;
+  const placement = placements.get(instance.name);
+  if (placement === undefined || diagnosis.kind !== 'broken') return decided;
 
-  const fallback = decideRetryFallback(decided, placement);
-  if (fallback !== undefined) return fallback;
+  const { step } = action.kind === 'repair' ? action : diagnosis;
+  if (step === 'start') {
+    return placement.kind === 'fits' ? decided : decideStartWithoutRoom(instanceCase, facts);
+  }
 
   if (placement.kind !== 'no-place') {
     return action.kind === 'repair' ? assignNodes(decided, action, instance, placement) : decided;
@@ -136,19 +164,35 @@ function applyPlacement(
 }
 
 /**
+ * Delays a start that would take the memory of a more important guest. If the node is unfit for any other
+ * reason, Ganeti decides, and its refusal leads to an attempt on another node.
+ */
+function decideStartWithoutRoom(
+  { instance, decided }: DecidedCase,
+  facts: RepairFacts,
+): InstanceRepairDecision {
+  if (decided.action.kind !== 'repair') return decided;
+
+  const alone = placeInstances(toPlacementFacts(facts), [toPlacementRequest(facts, instance, 'start', true)]);
+  if (alone.get(instance.name)?.kind !== 'fits') return decided;
+
+  const because = `${decided.because}, and more important instances need the memory of that node`;
+  return createWaitDecision(decided.state, { wait: 'no-resources', because });
+}
+
+/**
  * Handles a retried repair for which no target node is available now. As `retry.otherwise` says, the guest is
  * started on its current node or waits. Returns undefined if no such fallback applies.
  */
 function decideRetryFallback(
   decided: InstanceRepairDecision,
-  placement: PlacementResult,
+  placement: PlacementResult | undefined,
 ): InstanceRepairDecision | undefined {
   const { action, state, because } = decided;
   if (action.kind !== 'repair' || action.retry?.otherwise === undefined) return undefined;
 
-  const { otherwise, resting = [] } = action.retry;
-  const hasAvailableNode = placement.kind !== 'no-place' && !resting.includes(placement.node ?? '');
-  if (hasAvailableNode) return undefined;
+  const { otherwise } = action.retry;
+  if (isNextTargetReady(placement, action.retry)) return undefined;
 
   if (otherwise === 'start') return { ...decided, action: { ...action, step: 'start', retry: undefined } };
   return createWaitDecision(state, state === 'failed' ? { ...otherwise, because } : otherwise);
@@ -196,30 +240,6 @@ function isAnnounced({ state, action }: Pick<InstanceRepairDecision, 'state' | '
   return state === 'needs-repair' && action.kind === 'tag';
 }
 
-/**
- * Returns a placement request for each repair that needs room on a node.
- *
- * This includes repairs that begin soon or are still running. Their requests reserve the room, so that less
- * important instances cannot take it.
- */
-function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
-  const requests: PlacementRequest[] = [];
-
-  for (const instanceCase of cases) {
-    const { instance, diagnosis, decided } = instanceCase;
-    const { action } = decided;
-    if (diagnosis.kind !== 'broken') continue;
-
-    if (action.kind === 'repair') {
-      requests.push(toPlacementRequest(facts, instance, action.step, action.start, action.retry));
-    } else if (isReservationNeeded(instanceCase, decided)) {
-      const request = toPlacementRequest(facts, instance, diagnosis.step, isRunningAfter(instanceCase));
-      requests.push(pinRequestToJobTargetNode(facts, request));
-    }
-  }
-  return requests;
-}
-
 /** Returns the placement requests to pass to `hail`. The list is empty if no repair needs a new job now. */
 export function listPlacementRequests(facts: RepairFacts): readonly PlacementRequest[] {
   const cases = decideCases(facts, () => 'request');
@@ -248,37 +268,6 @@ function listChosenNodes(
 ): readonly (string | undefined)[] {
   if (createsDisks(step)) return fit.named ?? [];
   return step === 'move' || getStorageKind(instance) === 'shared' ? [fit.node] : [];
-}
-
-/**
- * Whether memory and disk space stay reserved for a repair, because it is running or will begin as soon as
- * possible.
- */
-function isReservationNeeded(
-  instanceCase: InstanceRepairFacts,
-  { state, action }: InstanceRepairDecision,
-): boolean {
-  const { active } = instanceCase.records;
-  if (active !== undefined && action.kind === 'wait' && action.wait === 'no-resources') {
-    const { known } = findRepairJobs(active, instanceCase);
-    if (countTrailingMatchingJobs(known, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
-  }
-
-  return (state === 'pending' || state === 'needs-repair') && action.kind !== 'none';
-}
-
-/**
- * A repair stops reserving memory and disk space after Ganeti has refused this many of its jobs in a row for
- * lack of resources. The reservation evidently does not help, so other instances may use the room.
- */
-const MAX_REFUSALS = 3;
-
-/**
- * Whether the instance must run after the repair. A tag is checked besides the admin state, because an
- * earlier attempt to reinstall the instance may have set that state to down.
- */
-function isRunningAfter({ instance, records: { active, starts } }: InstanceRepairFacts): boolean {
-  return instance.adminState === 'up' || (active !== undefined && starts.has(active.id));
 }
 
 /**
@@ -348,14 +337,14 @@ export function needsNodeCapacityQuery({ instances }: RepairPlan): boolean {
  * Returns the input of the repair decision for each instance that is unhealthy or has repair tags, the most
  * important instance first.
  */
-function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
+function buildCases(facts: RepairFacts): readonly RankedCase[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createRepairPriorityLookup(facts);
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
   const onlineNodes = indexOnlineNodesByNodeGroup(nodes);
   const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
 
-  const cases: (InstanceRepairFacts & { readonly importance: RepairPrioritySortKey })[] = [];
+  const cases: RankedCase[] = [];
   for (const instance of facts.instances) {
     const primary = nodes.get(instance.primary);
     const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);

@@ -1,5 +1,6 @@
 // Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
+import { orderFailedTargets, type TargetFailure } from '../../placement/rules/next-target.ts';
 import type {
   RepairableDiagnosis,
   RepairFacts,
@@ -185,8 +186,13 @@ function measureFailingMs(failures: readonly RepairJob[]): number {
 
 /** Returns the node on which a job has failed, or undefined if the job never reached one or it is unknown. */
 function findFailingNode(job: RepairJob, primary: string): string | undefined {
-  if (job.untouched === true || job.hasDied === true) return undefined;
+  if (!hasReachedNode(job)) return undefined;
   return isStuck(job) ? primary : job.node;
+}
+
+/** Whether an unsuccessful job got far enough for its failure to say something about a node. */
+export function hasReachedNode({ untouched, hasDied }: RepairJob): boolean {
+  return untouched !== true && hasDied !== true;
 }
 
 /**
@@ -219,38 +225,42 @@ function isWithdrawn(failures: readonly RepairJob[]): boolean {
   return (cancels > 0 && cancels <= MAX_STARTS) || deaths === 1;
 }
 
-/**
- * Decides in which order to retry the nodes on which the guest has failed to start. The node with the oldest
- * failure comes first. Nodes that may not be retried yet come last.
- */
+/** Decides in which order to retry the nodes on which the guest has failed to start. */
 function planRetry(
   failures: readonly RepairJob[],
   step: RepairStepKind,
   backoffMs: number,
   { nowMs, instance }: RepairRetryFacts,
-): Required<Omit<RetryNodePreferences, 'otherwise'>> {
-  const lastFailureByNode = new Map<string, RepairJob>();
+): RetryNodePreferences {
+  const targets: TargetFailure[] = [];
   for (const job of failures) {
     const node = findFailingNode(job, instance.primary);
-    if (node !== undefined) lastFailureByNode.set(node, job);
-  }
+    if (node === undefined) continue;
 
-  const due: string[] = [];
-  const resting: string[] = [];
-  const oldestFirst = [...lastFailureByNode].sort(([, left], [, right]) => left.id - right.id);
-  for (const [node, job] of oldestFirst) {
     // Do not move the guest back to a node on which it has booted and then crashed. The fault then lies with
     // the guest, so another move would not help.
     const hasCrashedThere = job.status === 'success' && step === 'start' && node !== instance.primary;
-    if (hasCrashedThere || hasJobEndedWithin(job, backoffMs, nowMs)) {
-      resting.push(node);
-    } else {
-      due.push(node);
-    }
+    targets.push({ node, isResting: hasCrashedThere || hasJobEndedWithin(job, backoffMs, nowMs) });
   }
 
-  const givesWay = failures.length >= MAX_STARTS;
-  return { tried: [...due, ...resting], resting, givesWay, isStuck: failures.some(isStuck) };
+  return { ...orderFailedTargets(targets), isStuck: failures.some(isStuck) };
+}
+
+/** How long after each failed attempt a guest that keeps failing leaves its memory to others. */
+const GIVE_WAY_MS = 30_000;
+
+/**
+ * Whether a guest that keeps failing lets less important guests that are down use its memory now.
+ *
+ * A broken guest must not keep them down for good. But they get their turn only after its own, so that it
+ * still comes first when a fault that affects them all has ended.
+ * Scenarios: `a-guest-that-never-starts-gives-up-its-memory`, `the-priorities-outlast-a-long-fault-of-the-target`.
+ */
+export function isGivingWay(failures: readonly RepairJob[], nowMs: number): boolean {
+  const last = failures.at(-1);
+  if (last === undefined || !isFailingPersistently(failures)) return false;
+
+  return hasJobEndedWithin(last, GIVE_WAY_MS, nowMs) || measureFailingMs(failures) > PATIENCE_MS;
 }
 
 /**
@@ -288,6 +298,10 @@ export function explainWhyInstanceCannotMove(
  */
 const REPORT_AFTER_MS = 120_000;
 
+function isFailingPersistently(failures: readonly RepairJob[]): boolean {
+  return failures.length >= MAX_STARTS && measureFailingMs(failures) >= REPORT_AFTER_MS;
+}
+
 /**
  * Describes the failed attempts to start a guest, or returns undefined while they are too few or too recent
  * to report. Failures for lack of resources are left out, because they are reported as a separate problem.
@@ -298,9 +312,7 @@ export function describeFailedAttempts(
 ): string | undefined {
   const counted = failures.filter(({ noResources }) => !noResources);
   const last = counted.at(-1);
-  if (last === undefined || counted.length < MAX_STARTS || measureFailingMs(counted) < REPORT_AFTER_MS) {
-    return undefined;
-  }
+  if (last === undefined || !isFailingPersistently(counted)) return undefined;
 
   const noMoveText = whyNoMove === undefined ? '' : `, and ${whyNoMove}`;
   return `${counted.length} attempts did not keep it running${noMoveText}; ${describeLastAttempt(last)}`;

@@ -1,5 +1,6 @@
 // Decides from the ended jobs of a repair whether it continues, waits, or has failed.
 
+import { orderFailedTargets } from '../../placement/rules/next-target.ts';
 import type {
   PendingRepair,
   RepairableDiagnosis,
@@ -13,6 +14,7 @@ import {
   decideNextStartAttempt,
   describeJobOutcome,
   hasJobEndedWithin,
+  hasReachedNode,
   listFailedStartAttempts,
   type NextRepairAttempt,
   type RepairRetryFacts,
@@ -24,7 +26,10 @@ type RetryDecision =
   /** The repair has failed, because no safe step is left. */
   | { readonly kind: 'failure'; readonly because: string };
 
-/** The delays after the first and the second failure. After the third one, the repair has failed. */
+/**
+ * The delays after the first and the second failure. After the third one, the repair has failed. The first
+ * attempts on all nodes together count as one.
+ */
 const RETRY_AFTER_MS = [60_000, 300_000] as const;
 
 /**
@@ -60,14 +65,15 @@ function decideRetry(
   jobs: readonly RepairJob[],
   type: RepairType,
   step: RepairStepKind,
-  nowMs: number,
+  facts: RepairRetryFacts,
 ): RetryDecision {
+  const { nowMs } = facts;
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
 
   // Never retry a canceled reinstallation, because the administrator who canceled it wants to keep the data.
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
-  if (last.status !== 'success') return decideAfterFailure(jobs, last, type, nowMs);
+  if (last.status !== 'success') return decideAfterFailure(jobs, last, type, facts);
 
   const repetitions = countTrailingMatchingJobs(
     jobs,
@@ -104,7 +110,7 @@ function decideAfterFailure(
   jobs: readonly RepairJob[],
   last: RepairJob,
   type: RepairType,
-  nowMs: number,
+  { nowMs, nodes }: RepairRetryFacts,
 ): RetryDecision {
   const outcomeText = describeJobOutcome(last);
   const retryAfter = (delayMs: number, wait: RepairWaitExplanation['wait']): RetryDecision => {
@@ -122,11 +128,25 @@ function decideAfterFailure(
 
   // Jobs that failed for lack of resources do not count towards giving up, because they do not show whether
   // the repair itself would work.
-  const attempts = jobs.filter(({ noResources }) => !noResources);
-  const failures = countTrailingMatchingJobs(attempts, ({ status }) => status !== 'success');
-  const retryMs = RETRY_AFTER_MS[failures - 1];
-  if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
+  const failures = listLatestFailures(jobs).filter(({ noResources }) => !noResources);
+  const retryMs = RETRY_AFTER_MS[countRepeatedAttempts(failures, nodes)];
+  if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures.length - 1} other failures`);
   return retryAfter(retryMs, 'retry-later');
+}
+
+/** Returns the jobs after the last successful one. */
+function listLatestFailures(jobs: readonly RepairJob[]): readonly RepairJob[] {
+  return jobs.slice(jobs.findLastIndex(({ status }) => status === 'success') + 1);
+}
+
+/** Counts the failed jobs after the first that have tried no new node. */
+function countRepeatedAttempts(failures: readonly RepairJob[], nodes: RepairRetryFacts['nodes']): number {
+  const targets = failures.map((job) => listFailedNodes(job, nodes));
+  const repeated = targets.filter((own, index) => {
+    const earlier = targets.slice(0, index).flat();
+    return index > 0 && own.every((node) => earlier.includes(node));
+  });
+  return repeated.length;
 }
 
 /**
@@ -160,30 +180,43 @@ export function decideNextRepairAttempt(
   // Consider only the jobs after the last start, so that failed starts do not use up the retries of a
   // different repair step.
   const counted = jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1);
-  const next = decideRetry(counted, type, step, facts.nowMs);
-  const tried = listTriedNodes(counted, facts.nodes);
-  return next.kind === 'go' && tried.length > 0 ? { ...next, retry: { tried } } : next;
+  const next = decideRetry(counted, type, step, facts);
+  return chooseNextTarget(next, listLatestFailures(counted), step, facts);
 }
 
 /**
- * Returns the nodes on which a repair has failed since its last successful job, the oldest failure first.
- * Scenario: `a-new-mirror-that-has-failed-on-one-node-tries-another`.
+ * Adds the failed nodes to a retry, and limits its backoff to those nodes.
+ * Scenarios: `a-new-mirror-that-has-failed-on-one-node-tries-another`, `a-drain-tries-each-node-before-it-waits`.
  */
-function listTriedNodes(jobs: readonly RepairJob[], nodes: RepairRetryFacts['nodes']): readonly string[] {
-  const failed = jobs.slice(jobs.findLastIndex(({ status }) => status === 'success') + 1);
+function chooseNextTarget(
+  next: RetryDecision,
+  failures: readonly RepairJob[],
+  step: RepairStepKind,
+  { nodes }: RepairRetryFacts,
+): RetryDecision {
+  const failedNodes = failures.map((job) => listFailedNodes(job, nodes));
+  const retry = orderFailedTargets(
+    failedNodes.flat().map((node) => ({ node, isResting: next.kind === 'wait' })),
+  );
+  if (next.kind === 'failure' || retry.tried.length === 0) return next;
+  if (next.kind === 'go') return { ...next, retry };
 
-  const tried: string[] = [];
-  for (const { node, error = '', noResources } of failed) {
-    if (node !== undefined) {
-      tried.push(node);
-    } else if (!noResources) {
-      // If Ganeti's allocator has chosen the node, only the error message names it.
-      const words = error.split(/[^\w.-]+/);
-      tried.push(...words.filter((word) => nodes.has(word)));
-    }
-  }
+  // A failure that cannot be blamed on one node delays the attempts on all nodes. A reinstallation is never
+  // hurried, because the node with the data may still return.
+  const isGeneralFailure = failedNodes.at(-1)?.length === 0;
+  if (isGeneralFailure || step === 'reinstall') return next;
 
-  return tried.filter((node, index) => tried.lastIndexOf(node) === index);
+  return { kind: 'go', retry: { ...retry, otherwise: { wait: next.wait, because: next.because } } };
+}
+
+/** Returns the nodes that may have caused the failure of a job. */
+function listFailedNodes(job: RepairJob, nodes: RepairRetryFacts['nodes']): readonly string[] {
+  const { node, error = '', noResources } = job;
+  if (!hasReachedNode(job)) return [];
+  if (node !== undefined) return [node];
+
+  // If Ganeti's allocator has chosen the node, only the error message names it.
+  return noResources ? [] : error.split(/[^\w.-]+/).filter((word) => nodes.has(word));
 }
 
 /**

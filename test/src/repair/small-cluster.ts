@@ -13,6 +13,7 @@ import type {
 } from '../../../src/repair/facts.ts';
 import type { RepairPassReport } from '../../../src/repair/pass.ts';
 import { planRepairPass } from '../../../src/repair/rules/plan.ts';
+import { formatOpenIncidentTag } from '../../../src/state/incident-tags.ts';
 import { permissionContextWith } from '../permissions/contexts.ts';
 
 export const P = 'ganeti:watcher:autorepair:';
@@ -135,6 +136,16 @@ export function withNode(facts: RepairFacts, name: string, changes: Partial<Repa
     changes.state !== undefined && given.primary === name ? observeAsExpected(given, changes.state) : given,
   );
   return { ...facts, instances, nodes: new Map(facts.nodes).set(name, { ...node, ...changes }) };
+}
+
+/** Returns the same cluster, in which h2 was drained because it has reported a fault. */
+export function withEvacuation(facts: RepairFacts): RepairFacts {
+  const tag = formatOpenIncidentTag({
+    uuid: '30cea598-30ce-8598-80ce-a59830cea598',
+    action: 'evacuate',
+    since: NOW,
+  });
+  return withNode(facts, 'h2.lab.test', { tags: [tag] });
 }
 
 /** Returns the same cluster, but with h1 not yet marked offline: job `jobId` still has to do that. */

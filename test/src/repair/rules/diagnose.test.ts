@@ -5,25 +5,39 @@ import { describe, it } from 'node:test';
 import type { RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
 import { diagnoseInstance } from '../../../../src/repair/rules/diagnose.ts';
 import { FENCING_REHEARSAL_TAG } from '../../../../src/state/maintenance-tags.ts';
-import { instance, observeAsExpected } from '../small-cluster.ts';
+import { clusterOf, instance, observeAsExpected, withEvacuation } from '../small-cluster.ts';
 
-function found(
-  given: Partial<RepairInstance>,
-  primary?: RepairNodeState,
-  secondary?: RepairNodeState,
-  hasOtherNode = true,
-) {
+function found(given: Partial<RepairInstance>, primary?: RepairNodeState, secondary?: RepairNodeState) {
   const node = (name: string, state: RepairNodeState | undefined) =>
     state && { name, group: 'uuid', state, because: 'so reported' };
   const web1 = instance('web1', { secondary: secondary && 'h2.lab.test', ...given });
   return diagnoseInstance(observeAsExpected(web1, primary), {
     primary: node('h1.lab.test', primary),
     secondary: node('h2.lab.test', secondary),
-    hasOtherNode,
+    hasOtherNode: true,
   });
 }
 
+function diagnoseEvacuated(given: Partial<RepairInstance>, hasOtherNode = true) {
+  const primary = withEvacuation(clusterOf([])).nodes.get('h2.lab.test');
+  const web1 = instance('web1', { primary: 'h2.lab.test', ...given });
+  return diagnoseInstance(web1, { primary, secondary: undefined, hasOtherNode });
+}
+
 describe('the diagnosis of an instance', () => {
+  it('asks for a copy of local disks only if their drained node has reported a fault', () => {
+    for (const [adminState, type] of [
+      ['up', 'failover'],
+      ['down', 'migrate'],
+    ] as const) {
+      assert.equal(found({ template: 'plain', adminState }, 'drained').kind, 'healthy');
+      assert.partialDeepStrictEqual(diagnoseEvacuated({ template: 'plain', adminState }), {
+        step: 'move',
+        type,
+      });
+    }
+  });
+
   it('is "blocked" on a node in a rehearsal, unless the instance ran there', () => {
     const primary = {
       name: 'h1',
@@ -78,7 +92,7 @@ describe('the diagnosis of an instance', () => {
   it('is "blocked" if the group has no other node for the only copy', () => {
     assert.deepEqual(
       ['plain', 'file'].map((template) => {
-        const diagnosis = found({ template: template as 'plain' | 'file' }, 'drained', undefined, false);
+        const diagnosis = diagnoseEvacuated({ template: template as 'plain' | 'file' }, false);
         return diagnosis.kind === 'blocked' && diagnosis.rule;
       }),
       ['no-target', 'no-target'],

@@ -6,7 +6,17 @@ import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
 import { advise } from '../../../../src/problems/remedy.ts';
 import type { RepairInstance, RepairJob } from '../../../../src/repair/facts.ts';
 import { readRepairLimits } from '../../../../src/repair/tags.ts';
-import { clusterOf, instance, job, NOW_MS, P, planned, plans, STATES } from '../small-cluster.ts';
+import {
+  clusterOf,
+  instance,
+  job,
+  NOW_MS,
+  P,
+  planned,
+  plans,
+  STATES,
+  withEvacuation,
+} from '../small-cluster.ts';
 
 const PENDING = `${P}pending:reinstall:once:1600000000:`;
 const wanted = (name: string, given: Partial<RepairInstance> = {}) =>
@@ -121,7 +131,7 @@ describe('free resources', () => {
   it('decide where a local instance moves to, and it waits if no node is known to have enough', () => {
     const local = wanted('web1', { template: 'plain', primary: 'h2.lab.test' });
     const target = (free: ReturnType<typeof resources> | undefined) => {
-      const action = plans(clusterOf([local], { freeResources: free })).web1?.action;
+      const action = plans(withEvacuation(clusterOf([local], { freeResources: free }))).web1?.action;
       return action?.kind === 'repair' ? action.target : action;
     };
     assert.equal(target(resources(['h3', 2_000, 20_000], ['h4', 2_000, 30_000])), 'h4.lab.test');

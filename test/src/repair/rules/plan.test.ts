@@ -19,6 +19,7 @@ import {
   P,
   plans,
   taggedCluster,
+  withEvacuation,
   withNode,
 } from '../small-cluster.ts';
 
@@ -256,7 +257,7 @@ it('a pass does not list healthy instances without repair tags, but counts them'
 
 describe('the free resources of the nodes', () => {
   const wants = (given: Partial<RepairInstance>) =>
-    needsNodeCapacityQuery(planRepairPass(clusterOf([instance('web1', given)]), () => 'id'));
+    needsNodeCapacityQuery(planRepairPass(withEvacuation(clusterOf([instance('web1', given)])), () => 'id'));
 
   it('are queried only if an instance must be moved', () => {
     assert.equal(wants(HEALTHY), false);
