@@ -9,8 +9,8 @@ import {
   NODE_HEALTHY_SINCE_FILE,
 } from '../env/paths.ts';
 import { readFileOrEmpty, readUptimeMs } from '../env/process.ts';
-import { mapGanetiToPacemakerNames, normalizeNodeNameCase } from '../ganeti/names.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
+import { mapGanetiToPacemakerNames, normalizeNodeNameCase, pacemakerNameOf } from '../ganeti/names.ts';
+import { readSsconfLinesOrEmpty, type Ssconf } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { readSimulatedFaults, type SimulatedFaults } from '../ocf/simulation.ts';
 import { readCibConfigurationFromDisk } from '../pacemaker/cib.ts';
@@ -112,6 +112,7 @@ async function recordAnswer(
 
   const snapshot = {
     ...state,
+    onlinePowerOns: listPowerOnsOfOnlineNodes(env, state, request.ganetiNodes),
     ring,
     corosyncMembers: corosync,
     notifiedFenced,
@@ -125,6 +126,21 @@ async function recordAnswer(
 
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
   return { corosyncMembers: corosync, observations, notifiedFenced, brokenWatchdogs };
+}
+
+/** Returns the attempts to switch a node on, except for the nodes that ssconf lists as offline. */
+function listPowerOnsOfOnlineNodes(
+  env: Env,
+  { nodes, powerOnEvents }: ClusterState,
+  ganetiNodes: readonly string[],
+): ClusterState['powerOnEvents'] {
+  if (powerOnEvents === undefined) return undefined;
+
+  const names = mapGanetiToPacemakerNames(nodes, ganetiNodes);
+  const offline = readSsconfLinesOrEmpty(env.files, 'offline_nodes').map((node) =>
+    pacemakerNameOf(names, node),
+  );
+  return powerOnEvents.filter(({ target }) => !offline.includes(target));
 }
 
 /**

@@ -1,6 +1,7 @@
 // The loop of `ganeti-maintd`: repairs, incidents and balancing, as long as this node is the master.
 
 import { isDeepStrictEqual } from 'node:util';
+import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { askPeersAboutMaster } from '../cluster/peers.ts';
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { findMajorityMaster } from '../cluster/rules/votes.ts';
@@ -24,6 +25,7 @@ import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
 import { type RepairPassFailure, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasUninterruptibleExport } from '../repair/rules/blocking-jobs.ts';
+import { findNeededNodes } from '../repair/rules/needed-nodes.ts';
 import {
   computeNextPassDelayMs,
   hasFailoverBacklog,
@@ -252,7 +254,18 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
   const pass = outcome.value;
   const answers = [...(pass?.instancesSnapshot.answers ?? [])];
   const dead = answers.filter(([, answer]) => answer.kind === 'dead').map(([node]) => node);
-  return { state: { ...summary, dead, balancing: tasks.balancing.status }, pass, problems };
+
+  // The node agent brings the needed nodes back, and would not notice a new need while it uses its cache.
+  const needs = pass && findNeedsOfPass(pass);
+  const hasNewNeeds = Boolean(needs?.nodes.length) && !isDeepStrictEqual(needs, last.needs);
+  if (hasNewNeeds) invalidateNodePassCache(env);
+
+  return { state: { ...summary, dead, needs, balancing: tasks.balancing.status }, pass, problems };
+}
+
+function findNeedsOfPass({ plan, facts, instancesSnapshot }: RepairPassReport): RepairState['needs'] {
+  const offline = instancesSnapshot.cluster.nodes.filter((node) => node.offline).map(({ name }) => name);
+  return findNeededNodes(plan, facts.nodes, offline);
 }
 
 interface RepairsAndFaults {

@@ -5,7 +5,7 @@ import type { HypervisorSettings } from './guest-config.ts';
 import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
 import { NAME_SCHEMA, queryRows, STRING_LIST_SCHEMA } from './luxi-table.ts';
-import { type CandidatePoolNode, type OfflineAndReadmitTags, readOfflineHistoryTags } from './node-roles.ts';
+import type { CandidatePoolNode } from './node-roles.ts';
 import type { MasterNetwork } from './noded.ts';
 
 const CLUSTER_INFO = v.object({
@@ -220,7 +220,6 @@ export interface GanetiNode extends CandidatePoolNode {
    * master at that time.
    */
   readonly changedMs: number | undefined;
-  readonly ownershipTags: OfflineAndReadmitTags;
   readonly tags: readonly string[];
 }
 
@@ -239,7 +238,6 @@ export async function queryNodes(call: LuxiCall): Promise<GanetiNode[]> {
     powered: node.powered,
     serial: node.serial_no,
     changedMs: typeof mtime === 'number' ? Math.round(mtime * 1000) : undefined,
-    ownershipTags: readOfflineHistoryTags(node.tags),
     tags: node.tags,
   }));
 }

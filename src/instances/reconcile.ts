@@ -7,6 +7,7 @@ import {
   queryFailedInstanceJobs,
   queryJobsByInstanceAndOpcode,
 } from '../ganeti/instances.ts';
+import { startInstanceIfAdminUp } from '../ganeti/job-preconditions.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
@@ -46,6 +47,8 @@ export interface ReconcileRequest extends Omit<ObserveInstancesRequest, 'reachab
   readonly permissionContext: PermissionContext;
   /** The names of the instances that may be repaired, because no tag suspends their repairs. */
   readonly repairable: ReadonlySet<string>;
+  /** The names of the instances to start because their node is back, although they have no repair policy. */
+  readonly toStart?: readonly string[];
   /** Receives each event immediately, so that none is lost if luxid fails later. */
   log(events: readonly InstanceEvent[]): void;
 }
@@ -95,7 +98,7 @@ export async function reconcileInstances(
   request.log(endedTransfers);
 
   const mirrorJobs = await planMirrorJobs(call, snapshot, request);
-  const jobs = [...mirrorJobs, ...planShutdownRecords(snapshot, request)];
+  const jobs = [...mirrorJobs, ...planShutdownRecords(snapshot, request), ...planStarts(request)];
   const interrupted = repairable.filter(
     (instance) =>
       findCleanupPlan(snapshot, instance.name) &&
@@ -210,6 +213,17 @@ function planShutdownRecords(
     return state?.kind === 'user-down' && state.job === undefined;
   });
   return shutDownFromInside.map((instance) => ({ kind: 'user-down', instance }));
+}
+
+function planStarts({
+  instances,
+  toStart = [],
+  permissionContext,
+}: ReconcileRequest): readonly ReconcileJob[] {
+  if (!isAllowed(permissionContext, 'start-instance')) return [];
+  return instances
+    .filter(({ name }) => toStart.includes(name))
+    .map((instance) => ({ kind: 'start', instance }));
 }
 
 /** Returns a function that tells whether all nodes of an instance are online and have answered. */
@@ -333,6 +347,8 @@ function describeJob({ kind, instance, adopt }: ReconcileJob): string {
   switch (kind) {
     case 'reconnect':
       return `its mirror to ${instance.secondaries[0]} is reconnected`;
+    case 'start':
+      return `it is started, because ${instance.primary} is back`;
     case 'user-down':
       return 'its user has shut it down, so it is marked as down';
     case 'cleanup':
@@ -346,6 +362,7 @@ function buildOpcode(job: ReconcileJob, nowMs: number): Opcode {
   const { kind, instance, adopt } = job;
   const why = { source: formatReconcileReasonSource(kind), text: describeJob(job), nowMs };
   if (kind === 'reconnect') return activateDisks(instance.name, why);
+  if (kind === 'start') return startInstanceIfAdminUp(instance.name, why);
   if (kind === 'user-down') return recordUserShutdown(instance.name, why);
 
   const destination: MoveDestination =

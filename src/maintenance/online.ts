@@ -7,11 +7,13 @@ import { observePermissionContext } from '../cluster/permission-context.ts';
 import type { RejoinedNodeHealthReport } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import { formatTruncatedList } from '../env/format.ts';
+import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { inspectCluster } from '../health/inspect.ts';
 import { submitSetOnlineJob } from '../nodes/members.ts';
+import { listPendingJobs } from '../nodes/rules/jobs.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
@@ -20,6 +22,7 @@ import { withNodePassLock } from '../state/lock.ts';
 import {
   applyChangeThroughLuxid,
   type NodeMaintenanceSession,
+  queryNode,
   waitForAnyJobToEnd,
   withLocalLuxid,
 } from './session.ts';
@@ -75,7 +78,7 @@ export async function setNodeOnline(session: NodeMaintenanceSession): Promise<At
 
   // In a dry run, ignore the node's tags, because a real run would have removed its incident tags by now.
   const result = await checkNodeCanBeReadmitted(session, options.dryRun ? { tags: [] } : {});
-  if (result.kind === 'failed') return result;
+  if (result.kind === 'failed') return await acceptIfOnline(session, result);
   const checked = result.value;
 
   const { daemons, primaries } = checked.check;
@@ -92,6 +95,15 @@ export async function setNodeOnline(session: NodeMaintenanceSession): Promise<At
     return DONE;
   }
   return await applyChangeThroughLuxid(session, (call) => submitAndWait(call, session, checked.entry));
+}
+
+/** Returns success instead of `refusal` if the node agent has set the node online in the meantime. */
+async function acceptIfOnline(session: NodeMaintenanceSession, refusal: Failure): Promise<Attempt> {
+  const entry = await queryNode(session);
+  if (entry.value?.offline !== false) return refusal;
+
+  session.io.print(`${session.node} is online again.\n`);
+  return DONE;
 }
 
 /** Lists the instances whose primary node is still this node, and says how they start. */
@@ -140,27 +152,40 @@ const LOCK_WAIT_MS = 15_000;
 /** How long to wait for the readmission job. It takes some seconds, or longer if it waits for a lock. */
 const JOB_TIMEOUT_MS = 180_000;
 
+/** Submits the job that sets the node online, or returns the job with which the node agent is doing that. */
+async function submitUnlessUnderWay(
+  call: LuxiCall,
+  { env, operator, ssconf, node }: NodeMaintenanceSession,
+  entry: GanetiNode,
+): ReturnType<typeof submitSetOnlineJob> {
+  const eventLog = openEventLog(env, 'readmit');
+  const own = listPendingJobs(eventLog.entries()).findLast(
+    (job) => job.what === 'readmit' && job.node === node,
+  );
+  const unfinished = own === undefined ? [] : await queryUnfinishedJobs(call, ssconf.nodeList);
+  const running = unfinished.find(({ id }) => id === own?.job);
+  if (running !== undefined) return { kind: 'submitted', job: running.id };
+
+  const permissionContext = await observePermissionContext(env, 'person');
+  const submitter = {
+    env,
+    ssconf,
+    call,
+    permissionContext,
+    eventLog,
+    source: 'gnt-ha',
+    nowMs: env.clock.now(),
+  };
+  return await submitSetOnlineJob(submitter, entry, `requested by ${operator}`);
+}
+
 async function submitAndWait(
   call: LuxiCall,
   session: NodeMaintenanceSession,
   entry: GanetiNode,
 ): Promise<Attempt> {
-  const { env, io, operator, ssconf, node } = session;
-  const eventLog = openEventLog(env, 'readmit');
-
-  const answer = await withNodePassLock(env, LOCK_WAIT_MS, async () => {
-    const permissionContext = await observePermissionContext(env, 'person');
-    const submitter = {
-      env,
-      ssconf,
-      call,
-      permissionContext,
-      eventLog,
-      source: 'gnt-ha',
-      nowMs: env.clock.now(),
-    };
-    return await submitSetOnlineJob(submitter, entry, `requested by ${operator}`);
-  });
+  const { env, io, ssconf, node } = session;
+  const answer = await withNodePassLock(env, LOCK_WAIT_MS, () => submitUnlessUnderWay(call, session, entry));
   if (answer?.kind !== 'submitted') {
     return failure(`${node} was not set online: ${answer?.text ?? 'the agents are busy'}. Try again.`);
   }

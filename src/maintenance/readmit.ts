@@ -1,16 +1,23 @@
 // `gnt-ha readmit`: returns a node to service after a failure, a fault, a maintenance or a rehearsal.
 
+import { observeClusterForCli } from '../cluster/observe.ts';
+import { findSignOfLife } from '../cluster/peers.ts';
+import { findNode } from '../cluster/rules/node.ts';
+import { isFencingOn } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
+import { isSilentSinceFencing } from '../nodes/rules/power-on.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { readIncidentTags } from '../state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../state/maintenance-tags.ts';
+import { readRepairState } from '../state/repair-state.ts';
 import { waitForBootingNode } from './booting.ts';
 import { failBackInstancesToNode } from './bring-back.ts';
 import { closeNodeIncidents } from './end-incidents.ts';
 import { runMaintenance } from './maintain.ts';
 import { setNodeOnline } from './online.ts';
+import { switchNodeOn, waitFor, waitForBootAfterPowerOn } from './power-on.ts';
 import { decideLeaveMaintenance } from './rules/steps.ts';
 import {
   applyChangeThroughLuxid,
@@ -29,7 +36,12 @@ export async function readmit(session: NodeMaintenanceSession): Promise<Attempt>
   if (initial.kind === 'failed') return failure(`Nothing was done. ${initial.message}`);
   if (options.retry) return await closeNodeIncidents(session, initial.value);
 
-  const current = options.dryRun ? initial : await awaitRejoin(session, initial.value);
+  const fenced = await findFencedNode(session);
+  if (fenced !== undefined && options.dryRun) {
+    session.io.print(`${session.node} would be switched on, and checked after its boot.\n`);
+  }
+
+  const current = options.dryRun ? initial : await awaitRejoin(session, initial.value, fenced);
   if (current.kind === 'failed') return current;
 
   const steps = listSteps(session, current.value);
@@ -44,19 +56,58 @@ export async function readmit(session: NodeMaintenanceSession): Promise<Attempt>
   return DONE;
 }
 
-/** Gives a booting node time to rejoin the cluster, and returns its Ganeti entry after that wait. */
-async function awaitRejoin(session: NodeMaintenanceSession, entry: GanetiNode): Promise<Result<GanetiNode>> {
+/** Returns the node's name in Pacemaker if it was fenced and is still silent, and otherwise undefined. */
+async function findFencedNode({ env, ssconf, node }: NodeMaintenanceSession): Promise<string | undefined> {
+  const cluster = await observeClusterForCli(env, ssconf.nodeList);
+  const state = findNode(cluster, node);
+  if (!isFencingOn(cluster) || !isSilentSinceFencing(state)) return undefined;
+
+  const signOfLife = await findSignOfLife(env, node, ssconf);
+  return signOfLife === undefined ? state.pacemaker?.name : undefined;
+}
+
+/**
+ * Switches a fenced node on, gives a booting node time to rejoin, and returns its Ganeti entry after that.
+ *
+ * @param fenced The result of `findFencedNode`.
+ */
+async function awaitRejoin(
+  session: NodeMaintenanceSession,
+  entry: GanetiNode,
+  fenced: string | undefined,
+): Promise<Result<GanetiNode>> {
   if (isInMaintenance(entry.tags)) {
     // Do not wait here for a node that is online in Ganeti: `runMaintenance` waits for its boot when it ends
     // the maintenance.
-    if (!entry.offline) return { kind: 'ok', value: entry };
+    if (!entry.offline && fenced === undefined) return { kind: 'ok', value: entry };
 
     const connected = await applyChangeThroughLuxid(session, (call) => connectRemoteNode(call, session));
     if (connected.kind === 'failed') return connected;
   }
 
+  const booted = fenced === undefined ? DONE : await bootFencedNode(session, fenced);
+  if (booted.kind === 'failed') return booted;
+
   const hasWaited = await waitForBootingNode(session, session.ssconf, session.node);
-  return hasWaited ? await queryNode(session) : { kind: 'ok', value: entry };
+  return hasWaited || fenced !== undefined ? await queryNode(session) : { kind: 'ok', value: entry };
+}
+
+/** Switches the node on after the running failovers, which its boot would block, and waits for that boot. */
+async function bootFencedNode(session: NodeMaintenanceSession, pacemakerName: string): Promise<Attempt> {
+  const { env, io, node } = session;
+  const recovered = await waitFor(session, async () =>
+    readRepairState(env)?.needs?.isRecovering
+      ? `the failovers have to end before ${node} is switched on`
+      : undefined,
+  );
+  if (recovered.kind === 'failed') return recovered;
+
+  // If the device fails, the node may be booting all the same, so the command goes on to its checks.
+  const switched = await switchNodeOn(session, pacemakerName);
+  if (switched.kind === 'failed') return DONE;
+
+  io.print(`${node} is switched on.\n`);
+  return await waitForBootAfterPowerOn(session);
 }
 
 function listSteps(session: NodeMaintenanceSession, entry: GanetiNode): readonly ReadmitStep[] {

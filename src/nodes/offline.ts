@@ -1,10 +1,10 @@
-// Submits the jobs that mark a dead node offline, power it off, and tag it as offlined by ganeti-ha.
+// Submits the jobs that mark a dead node offline and power it off.
 
 import type { NodePassSettings } from '../cluster/rules/pass-settings.ts';
 import type { GanetiSnapshot } from '../cluster/rules/snapshot.ts';
 import type { LuxiError } from '../ganeti/luxi.ts';
-import { type CandidatePoolNode, formatOfflinedTag, needsAutoPromote } from '../ganeti/node-roles.ts';
-import { offlineNode, powerOffNode, setTags, withSuccessDependency } from '../ganeti/opcodes.ts';
+import { type CandidatePoolNode, needsAutoPromote } from '../ganeti/node-roles.ts';
+import { offlineNode, powerOffNode, withSuccessDependency } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
 import { attributeActionToFailedNodes } from '../permissions/rules/table.ts';
 import { type JobSubmissionContext, submitJobOrReportFailure } from './jobs.ts';
@@ -100,39 +100,6 @@ export async function submitPowerOffJobs(
 }
 
 /**
- * Tags each node as marked offline by ganeti-ha, so that a later master knows that no administrator did it.
- *
- * The tag is set by a separate job, so that its failure cannot keep the node online.
- *
- * @returns The nodes for which a job was submitted.
- * @throws LuxiError
- */
-export async function tagNodesAsOfflinedByHa(
-  submitter: OfflineSubmitter,
-  offlineJobs: OfflineJobs,
-): Promise<readonly string[]> {
-  const { plan, source, nowMs } = submitter;
-  const nodes: string[] = [];
-
-  for (const { node, serial } of listPlannedActionsOfKind(plan, 'tag-offline')) {
-    const offlineJob = offlineJobs.get(node);
-    if (offlineJob === undefined) continue;
-
-    // Stop if luxid is slow. luxid may be waiting for another dead node, and Pacemaker may be unable to fence
-    // that node until this agent action has ended.
-    if (submitter.isExpired()) break;
-
-    const why = { source, text: `marked offline by job ${offlineJob}`, nowMs };
-    const op = setTags({ kind: 'node', name: node }, [formatOfflinedTag(serial)], why);
-    const job = await submitJobOrReportFailure(submitter, `ownership tag of ${node}`, [
-      withSuccessDependency(op, offlineJob),
-    ]);
-    if (job !== undefined) nodes.push(node);
-  }
-  return nodes;
-}
-
-/**
  * Describes a failed connection to luxid, and which nodes were therefore not marked offline (GNH302).
  *
  * @param waiting The nodes that still need a job to mark them offline.
@@ -167,7 +134,6 @@ export function describeLuxidFailure(
 interface SubmittedNodes {
   readonly offlined: readonly string[];
   readonly powered: readonly string[];
-  readonly tagged: readonly string[];
 }
 
 /**
@@ -176,17 +142,15 @@ interface SubmittedNodes {
  */
 export function describeJobsSkippedForSlowLuxid(
   wanted: readonly string[],
-  { offlined, powered, tagged }: SubmittedNodes,
-  { usePoweroff, onReturn }: Pick<NodePassSettings, 'usePoweroff' | 'onReturn'>,
+  { offlined, powered }: SubmittedNodes,
+  { usePoweroff }: Pick<NodePassSettings, 'usePoweroff'>,
 ): string | undefined {
   const left = wanted.filter((node) => !offlined.includes(node));
   const unpowered = usePoweroff ? offlined.filter((node) => !powered.includes(node)) : [];
-  const untagged = onReturn === 'readmit' ? offlined.filter((node) => !tagged.includes(node)) : [];
 
   const undone: string[] = [];
   if (left.length > 0) undone.push(`the next passes mark ${left.join(', ')} offline`);
   if (unpowered.length > 0) undone.push(`the next pass powers off ${unpowered.join(', ')}`);
-  if (untagged.length > 0) undone.push(`${untagged.join(', ')} is not set online automatically`);
   if (undone.length === 0) return undefined;
 
   return `luxid on this master took too long for a job, so this pass submits no more jobs: ${undone.join('; ')}.`;

@@ -44,6 +44,7 @@ import {
 import { applyMasterStopAction } from '../master/stop-daemons.ts';
 import { probeAndFenceMissingNodes } from '../nodes/missing.ts';
 import { type NodePassReport, runNodePassOnMaster } from '../nodes/pass.ts';
+import { switchOnFencedNodes } from '../nodes/power-on.ts';
 import {
   checkCloneNotifyEnabled,
   checkForUnfencedLostMaster,
@@ -368,7 +369,11 @@ async function handleMissingNodes(
   }
 
   const observe = (): Promise<ClusterSnapshot> => observeClusterForAgent(pass, ssconf);
-  return await probeAndFenceMissingNodes({ ...pass, observe }, cluster);
+  const missing = await probeAndFenceMissingNodes({ ...pass, observe }, cluster);
+  if (trigger !== 'monitor') return missing;
+
+  const isPowerOnDue = await switchOnFencedNodes(pass, cluster);
+  return { ...missing, needsRecheck: missing.needsRecheck || isPowerOnDue };
 }
 
 async function runPassForRole(pass: NodePass, role: MasterDaemonCleanupPlan): Promise<NodePassReport> {

@@ -23,6 +23,8 @@ export interface ClusterState {
   readonly fenceHistoryKnown: boolean;
   readonly nodes: readonly PacemakerNode[];
   readonly fenceEvents: readonly FenceEvent[];
+  /** The entries of the fencing history that switch a node on, if there are any. `fenceEvents` omits them. */
+  readonly powerOnEvents?: readonly FenceEvent[];
 }
 
 /** A node as `crm_mon` reports it. */
@@ -282,9 +284,11 @@ function readState(root: XmlElement | undefined, ganetiNames: ReadonlyMap<string
   // `fence_history` is missing if there are no events. If the fencer did not answer, its status is not 0
   // (st_output.c, full_history_xml).
   const history = childOf(root, 'fence_history');
-  const fenceEvents = childrenOf(history, 'fence_event')
+  const events = childrenOf(history, 'fence_event')
     .map(readFenceEvent)
-    .filter((event) => event !== undefined);
+    .filter((event) => event !== undefined)
+    .map((event) => ({ ...event, target: normalizeNodeNameCase(listed, event.target) }));
+  const powerOnEvents = events.filter(({ action }) => action === 'on');
 
   return {
     quorum: hasDc && dc.with_quorum === 'true',
@@ -294,10 +298,8 @@ function readState(root: XmlElement | undefined, ganetiNames: ReadonlyMap<string
     maintenanceMode: options['maintenance-mode'] === 'true',
     nodes,
     fenceHistoryKnown: (history?.attributes.status ?? '0') === '0',
-    fenceEvents: fenceEvents.map((event) => ({
-      ...event,
-      target: normalizeNodeNameCase(listed, event.target),
-    })),
+    fenceEvents: events.filter(({ action }) => action !== 'on'),
+    ...(powerOnEvents.length > 0 && { powerOnEvents }),
   };
 }
 

@@ -54,15 +54,26 @@ export async function listUsableFenceDevices(
 }
 
 /**
- * Why ganeti-ha asks Pacemaker to fence a node, or tells it that a node is off:
+ * Why ganeti-ha asks Pacemaker to switch a node off or on, or tells it that a node is off:
  * - `rehearsal`: `gnt-ha rehearse`.
  * - `missing`: the node stays out of the cluster.
+ * - `shutdown`: the node was shut down, and its instances are to fail over.
+ * - `return`: the node is switched on again automatically.
  * - `fault`: the node reports a fault.
- * - `person`: `gnt-ha fence`.
+ * - `person`: `gnt-ha fence` or `gnt-ha readmit`.
  * - `recover`: `gnt-ha recover`.
  * - `powercycle`: the node was power-cycled through noded.
  */
-const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover', 'powercycle'] as const;
+const REQUESTERS = [
+  'rehearsal',
+  'missing',
+  'shutdown',
+  'return',
+  'fault',
+  'person',
+  'recover',
+  'powercycle',
+] as const;
 
 export type FencingRequester = (typeof REQUESTERS)[number];
 

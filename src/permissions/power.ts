@@ -27,7 +27,8 @@ export function cutPower(
   target: FencingTarget,
   timeoutMs?: number,
 ): Promise<Attempt> {
-  const automaticRequester = action === 'fence' ? 'fault' : 'missing';
+  const absence = target.wasShutDown ? 'shutdown' : 'missing';
+  const automaticRequester = action === 'fence' ? 'fault' : absence;
   const requester =
     permissionContext.purpose === 'automatic' ? automaticRequester : permissionContext.purpose;
 
@@ -36,13 +37,22 @@ export function cutPower(
   );
 }
 
-/** Asks Pacemaker to power a node on. `name` is the node's name in Pacemaker. */
+/**
+ * Asks Pacemaker to power a node on.
+ *
+ * @param name The node's name in Pacemaker.
+ * @param timeoutMs How long to wait. Pacemaker continues the operation after this time.
+ */
 export function restorePower(
   env: Env,
   permissionContext: PermissionContextFor<'power-on'>,
   name: string,
+  timeoutMs?: number,
 ): Promise<Attempt> {
-  return runIfAllowed(env, permissionContext, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
+  const requester = permissionContext.purpose === 'automatic' ? 'return' : permissionContext.purpose;
+  return runIfAllowed(env, permissionContext, 'power-on', () =>
+    switchPower(env, name, 'on', requester, timeoutMs),
+  );
 }
 
 /**

@@ -43,6 +43,7 @@ const EVENT_TEXTS: {
     return `job ${job} (${what}) ended: ${outcome}${detail}`;
   },
   'fencing-requested': ({ because }) => `fencing requested: ${because}`,
+  'power-on-requested': ({ because }) => `power-on requested: ${because}`,
   'powercycle-requested': ({ because }) => `power cycle requested: ${because}`,
   'powercycle-proven': ({ because }) => `counts as fenced: ${because}`,
   'traffic-blocked': () => 'traffic blocked, so that Ganeti does not wait for answers',

@@ -32,6 +32,8 @@ export interface RepairState {
   readonly behind?: readonly { readonly instance: string; readonly sinceMs: number }[] | undefined;
   /** The nodes that are proven to be down, and that do not answer the daemon's polls. */
   readonly dead?: readonly string[];
+  /** The failed nodes that guests need, or undefined if the last repair pass could not run. */
+  readonly needs?: NeededNodes | undefined;
   /** Unresolved problems, most urgent first. */
   readonly reasons: readonly Problem[];
   /** The instances that are down or under repair, the longest wait first. A long list is truncated. */
@@ -48,6 +50,16 @@ export interface RepairState {
    * repair passes.
    */
   readonly taskSuccesses?: Readonly<Record<string, number>>;
+}
+
+/** What a repair pass has found out about the failed nodes without which guests stay down. */
+export interface NeededNodes {
+  /** Each needed node, with the most important instance that needs it. */
+  readonly nodes: readonly { readonly node: string; readonly instance: string }[];
+  /** Whether any guest is still being failed over or started. */
+  readonly isRecovering: boolean;
+  /** The nodes that were offline in Ganeti during the repair pass. */
+  readonly offline: readonly string[];
 }
 
 /** An instance that is down, or whose repair has not ended. */
@@ -122,6 +134,7 @@ export function readRepairState(
     counts: isObject,
     behind: makeValidatorOptional(Array.isArray),
     dead: makeValidatorOptional(Array.isArray),
+    needs: makeValidatorOptional(isObject),
     reasons: isValidProblemList,
     waits: Array.isArray,
     incidents: Array.isArray,

@@ -47,7 +47,11 @@ const SCENARIOS: Readonly<
   'try-queue': { rehearsal: REHEARSAL },
   'drain-queue': { automatic: 'maintenance/gnt-ha-switchover-moves-the-promotable-form-too' },
   'go-down': { automatic: 'maintenance/the-master-role-moves-before-a-plain-reboot' },
-  'power-on': { rehearsal: REHEARSAL },
+  'power-on': {
+    automatic: 'nodes/a-guest-without-a-policy-starts-when-its-node-is-switched-on',
+    rehearsal: REHEARSAL,
+    person: 'nodes/only-gnt-ha-readmit-switches-a-node-on-after-gnt-ha-fence',
+  },
   'mark-offline': { automatic: READMIT },
   'power-job': { automatic: 'nodes/a-failed-poweroff-job-is-reported-and-the-node-is-marked-offline' },
   drain: { automatic: DRAIN, rehearsal: REHEARSAL, person: MAINTENANCE },

@@ -20,7 +20,7 @@ export type WatchedAction = Exclude<PermissionTableAction, UnconditionalAction |
 /** Each is matched with `KIND TEXT` of an effect, or with `log TEXT` of a line that the simulator has logged. */
 const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {
   fence: /^run stonith_admin --fence .*-(fault|rehearsal|person)$/,
-  'fence-missing': /^run stonith_admin --fence .*-missing$/,
+  'fence-missing': /^run stonith_admin --fence .*-(missing|shutdown)$/,
   'power-cycle': /^(noded \/node_powercycle|run stonith_admin --confirm .*-powercycle$)/,
   'confirm-off': /^run stonith_admin --confirm (?!.*-powercycle$)/,
   'continue-alone': /^run corosync-cmapctl .*cancel_wait_for_all/,

@@ -32,7 +32,7 @@ export interface LocalFencingHistory {
 interface NodeFencingHistory {
   /** Whether the node was a member at `atMs`. */
   readonly member: boolean;
-  /** The IDs of the fencing events from before the node last joined the cluster, oldest first. */
+  /** The IDs of the fencings from before the node last joined, and of the known power-ons, oldest first. */
   readonly olderEvents: readonly string[];
   /** The successful fencings (off or reboot) of the node that are not listed in `olderEvents`. */
   readonly events: readonly LocallyRecordedFenceEvent[];
@@ -80,6 +80,8 @@ export function findFencingHistoryOfNode(
 export interface FencingSnapshot {
   readonly nodes: readonly SeenNode[];
   readonly fenceEvents: readonly FenceEventSummary[];
+  /** The attempts to switch on a node that is online in Ganeti. */
+  readonly onlinePowerOns?: readonly FenceEventSummary[] | undefined;
   /** Whether the fencer answered. If not, an empty `fenceEvents` does not mean that no node was fenced. */
   readonly fenceHistoryKnown: boolean;
   /**
@@ -378,7 +380,27 @@ function updateNode(
     events,
     ...(watchdog && { watchdog }),
   };
-  return updateEvents(next, presence, nowMs);
+  const powerOns = snapshot.onlinePowerOns?.filter(({ target, id }) => target === name && !knownIds.has(id));
+  return updateEvents(applyPowerOns(next, powerOns ?? []), presence, nowMs);
+}
+
+/**
+ * Ends the proof of the fencings before these attempts to switch on a node that is online in Ganeti. Even a
+ * failed attempt may have worked, and Ganeti starts guests on such a node although it has not joined Pacemaker.
+ *
+ * Each attempt is applied only once, so that one which never ends cannot spoil later fencings.
+ * Scenario: `an-online-node-that-was-switched-on-needs-a-new-fencing`.
+ */
+function applyPowerOns(
+  memory: NodeFencingHistory,
+  powerOns: readonly FenceEventSummary[],
+): NodeFencingHistory {
+  const events = memory.events.map((event) => {
+    const fencedMs = event.completedMs ?? event.firstSeenMs;
+    const isUndone = powerOns.some(({ completedMs = fencedMs }) => completedMs >= fencedMs);
+    return isUndone ? withDoubt(event, 'it may have been switched on') : event;
+  });
+  return { ...memory, events, olderEvents: [...memory.olderEvents, ...powerOns.map(({ id }) => id)] };
 }
 
 /**

@@ -24,7 +24,7 @@ export function toFencingTarget(
   node: string,
   { cluster, votes, resting }: FencingTargetFacts,
 ): FencingTarget {
-  const { pacemaker, unmapped } = findNode(cluster, node);
+  const { state, pacemaker, unmapped } = findNode(cluster, node);
   const isMember = pacemaker !== undefined && (pacemaker.online || pacemaker.pending);
   const keepsQuorum = votes?.kind === 'ok' && keepsQuorumWithout(votes.value, cluster, [node, ...resting]);
 
@@ -33,6 +33,7 @@ export function toFencingTarget(
     unknown: pacemaker === undefined && `Pacemaker does not know it. ${formatRemedy(unmapped?.remedy ?? [])}`,
     isInMaintenance: pacemaker?.maintenance === true || resting.includes(node),
     isInStandby: pacemaker?.standby === true,
+    ...(state === 'left' && { wasShutDown: true }),
     costsQuorum: isMember && !keepsQuorum,
   };
 }

@@ -19,6 +19,8 @@ export interface ClusterNode extends ObservedNodeState {
   readonly pacemaker: PacemakerNode | undefined;
   /** The events of the fencing history that have this node as their target, newest first. */
   readonly fencings: readonly FenceEvent[];
+  /** The attempts to switch this node on that the fencing history shows, if there are any. */
+  readonly powerOns?: readonly FenceEvent[];
   /** Why `pacemaker` is undefined, and what to do about it. */
   readonly unmapped?: Exclude<PacemakerNameMatch, { kind: 'mapped' }>;
 }
@@ -39,6 +41,7 @@ export function toClusterNodes(
   return states.map(({ node, state, reasons }) => {
     const match = byGaneti.get(node);
     const name = match?.kind === 'mapped' ? match.pacemaker : undefined;
+    const powerOns = answer.value?.powerOnEvents?.filter(({ target }) => target === name);
 
     return {
       node,
@@ -46,6 +49,7 @@ export function toClusterNodes(
       reasons,
       pacemaker: nodes.find((entry) => entry.name === name),
       fencings: fenceEvents.filter(({ target }) => target === name),
+      ...(powerOns && { powerOns }),
       ...(match !== undefined && match.kind !== 'mapped' && { unmapped: match }),
     };
   });

@@ -35,8 +35,8 @@ export interface NodePassSettings {
   readonly cooldownMs: number;
   /** Whether a node that is marked offline is also powered off by Ganeti's out-of-band program. */
   readonly usePoweroff: boolean;
-  /** Whether a failed node that has returned stays offline or is readmitted automatically. */
-  readonly onReturn: 'offline' | 'readmit';
+  /** Which failed nodes return to service automatically: none, those that a guest needs, or all. */
+  readonly onReturn: 'offline' | 'needed' | 'readmit';
   /** How long a node must be healthy before it is readmitted automatically. */
   readonly readmitAfterMs: number;
 }

@@ -99,16 +99,18 @@ export const SETTINGS = {
   'nodes.on-return': {
     tag: 'ocf:node-offline:on-return:',
     type: 'choice',
-    values: ['offline', 'readmit'],
-    default: 'offline',
-    description: 'Whether a failed node that is back stays offline or is readmitted automatically.',
+    values: ['offline', 'needed', 'readmit'],
+    default: 'needed',
+    description:
+      'Which failed nodes are switched on and readmitted automatically. offline: none. needed: those without which a guest stays down. readmit: all.',
   },
   'nodes.readmit-after': {
     tag: 'ocf:node-offline:readmit-after:',
     ...range(60, 86_400, 'larger'),
     // Ten minutes give a fault caused by load or temperature time to recur before the node is readmitted.
     default: 600,
-    description: 'Seconds that a node must be healthy before it is readmitted automatically.',
+    description:
+      'Seconds that a node must be healthy before it is readmitted automatically, if it came back by itself and no guest needs it.',
   },
   'nodes.on-shutdown': {
     tag: 'ocf:node-offline:on-shutdown:',

@@ -5,10 +5,12 @@ import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { GanetiNode, MasterNameAndDrainFlag } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
+import type { OfflineCauseRecord, PowerOnRecord } from '../../pacemaker/return-records.ts';
 import { buildPermissionContext, type PermissionContextFromFacts } from '../../permissions/rules/context.ts';
 import type { AdminOverrides } from '../../permissions/rules/overrides.ts';
 import type { ActionInitiator } from '../../permissions/rules/table.ts';
 import type { LogEntry, NodeStateEvidence } from '../../state/event-log.ts';
+import type { NeededNodes } from '../../state/repair-state.ts';
 import type { NodeHealthySinceTimes } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NodeLivenessAnswer, NodeStateName } from './node-state.ts';
@@ -57,6 +59,16 @@ export interface RejoinedNodeHealthReport {
   readonly primaries: ReadonlyMap<string, string>;
 }
 
+/** The facts that decide whether a failed node returns to service without an administrator. */
+export interface NodeReturnFacts {
+  /** The maintenance daemon's report on the needed nodes, which only the master has. */
+  readonly needs: NeededNodes | undefined;
+  readonly causes: readonly OfflineCauseRecord[];
+  readonly powerOns: readonly PowerOnRecord[];
+  /** Whether the cluster has instances, its master is gone, and no member can take the role. */
+  readonly needsMaster: boolean;
+}
+
 /**
  * The input of the node pass, which decides whether to mark nodes offline or readmit them. It is plain data,
  * so that it can be saved to a file and the decision replayed. An undefined field has not been queried yet,
@@ -82,6 +94,7 @@ export interface NodesSnapshot {
   /** Since when each node has been healthy. */
   readonly conditions: NodeHealthySinceTimes | undefined;
   readonly ganeti: GanetiSnapshot | undefined;
+  readonly returns?: NodeReturnFacts;
   /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: OwnAndPeerConfigSerials;
   /**

@@ -10,6 +10,8 @@ export type ReconcileJobKind =
   | 'reconnect'
   /** Tells Ganeti where an interrupted migration has ended. */
   | 'cleanup'
+  /** Starts a guest without a repair policy whose node has just returned. */
+  | 'start'
   /** Tells Ganeti that a user has shut the guest down. */
   | 'user-down';
 

@@ -40,6 +40,7 @@ import {
   type MarkOfflineFacts,
 } from './offline.ts';
 import { decideReadmit, type ReadmitDecision } from './readmit.ts';
+import { isReturnWanted } from './returns.ts';
 
 /** What happens to a node: it is marked offline, set online again, or nothing changes. */
 export type MarkOfflineOrReadmitDecision = MarkOfflineDecision | ReadmitDecision;
@@ -58,10 +59,6 @@ export type PlannedNodeAction =
    * that job is part of the same plan.
    */
   | { readonly do: 'power'; readonly node: string; readonly offlineJob?: number }
-  /**
-   * Tags a node as marked offline by ganeti-ha. `serial` is its `serial_no` from while it was still online.
-   */
-  | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
   | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
   | { readonly do: 'activate-master-ip' }
   | { readonly do: 'readmit'; readonly node: string; readonly because: string };
@@ -195,13 +192,15 @@ function dependsOnLuxid(decision: MarkOfflineDecision): boolean {
 
 /** Whether luxid must be asked, because a living node may have to be set online. */
 export function needsLuxidForReadmission(snapshot: NodesSnapshot): boolean {
-  const { cluster, settings, ssconf } = snapshot;
+  const { cluster, ssconf } = snapshot;
   if (!hasQuorum(cluster)) return false;
 
-  const hasRejoined = cluster.states.some(
-    (state) => ssconf.offlineNodes.includes(state.node) && isFullyJoinedMember(state),
+  return cluster.states.some(
+    (state) =>
+      ssconf.offlineNodes.includes(state.node) &&
+      isFullyJoinedMember(state) &&
+      isReturnWanted(state, snapshot),
   );
-  return hasRejoined && settings.onReturn === 'readmit';
 }
 
 type Decisions = Omit<NodePassPlan, 'actions'>;
@@ -309,7 +308,7 @@ function planTrafficBlock(
 }
 
 /**
- * Plans the jobs that mark failed nodes offline, power them off and tag them. Skips nodes that are already
+ * Plans the jobs that mark failed nodes offline and power them off. Skips nodes that are already
  * offline, or about to be.
  */
 function planOfflineJobs(
@@ -317,7 +316,7 @@ function planOfflineJobs(
   snapshot: NodesSnapshot,
   ganeti: GanetiSnapshot,
 ): readonly PlannedNodeAction[] {
-  const { usePoweroff, onReturn } = snapshot.settings;
+  const { usePoweroff } = snapshot.settings;
   const beingMarked = listNodesBeingMarkedOffline(ganeti);
   const nodes = listNodesToMarkOffline(plan)
     .flatMap(({ node, text }) =>
@@ -338,9 +337,6 @@ function planOfflineJobs(
 
   if (usePoweroff) {
     for (const { node } of nodes) actions.push({ do: 'power', node });
-  }
-  if (onReturn === 'readmit') {
-    for (const { node, serial } of nodes) actions.push({ do: 'tag-offline', node, serial });
   }
   return actions;
 }

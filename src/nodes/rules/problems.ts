@@ -26,6 +26,7 @@ import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../../state/maintenance-tags.ts';
 import type { MarkOfflineDecision, ReasonNotToMarkOffline } from './offline.ts';
 import type { MarkOfflineOrReadmitDecision, NodePassPlan } from './plan.ts';
+import { decidePowerOn, type PowerOnDecision } from './power-on.ts';
 
 /** Returns the problem that Pacemaker does not answer on this node, with its error message. */
 export function describeUnresponsivePacemaker(message: string): Problem {
@@ -60,9 +61,27 @@ export function describeNoMasterSuccessor(successors: MasterSuccessors): Problem
  * down for a maintenance or a fencing rehearsal.
  */
 export function listNodeProblems(snapshot: NodesSnapshot, plan: NodePassPlan): readonly Problem[] {
-  return plan.states
-    .map((observed) => describeNode(observed, snapshot, plan))
-    .filter((problem) => problem !== undefined);
+  return plan.states.flatMap((observed) => {
+    const problem = describeNode(observed, snapshot, plan);
+    return problem === undefined ? [] : [addPowerOnOutlook(problem, decidePowerOn(observed, snapshot, plan))];
+  });
+}
+
+/** Adds to the problem of a fenced node whether ganeti-ha switches it on, or why not. */
+function addPowerOnOutlook(problem: Problem, decision: PowerOnDecision | undefined): Problem {
+  if (decision === undefined || problem.code === Reason.nodeFault) return problem;
+
+  const text = `${problem.text.replace(/\.$/, '')}. It ${decision.text}.`;
+
+  // The obstacle may quote an administrator's reason for a pause, and differs from node to node.
+  const { isPublic: _, ...confidential } = problem;
+  if (decision.kind === 'blocked') return { ...confidential, text, cause: undefined };
+
+  const isAutomatic = decision.kind !== 'failed' && problem.code === Reason.nodeDown;
+  const remedy = isAutomatic
+    ? advise('Wait for its readmission. To follow it', 'gnt-ha status --watch')
+    : problem.remedy;
+  return { ...problem, text, cause: `${problem.cause} ${decision.kind}`, remedy };
 }
 
 function describeNode(
@@ -179,6 +198,10 @@ export function describeRejoinedNode(
   const code = Reason.nodeBackButOffline;
   if (readmission?.kind === 'wait') {
     return { code, node, text: readmission.text, remedy: advise('Wait until then.'), isPublic: true };
+  }
+
+  if (readmission?.rule === 'needed' || readmission?.rule === 'recovering') {
+    return { code, node, text: readmission.text, remedy: advise('Wait for that.'), isPublic: true };
   }
 
   // Say why the node stays offline, unless automatic readmission (`on-return`) is simply not enabled. The

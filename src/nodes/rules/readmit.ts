@@ -16,12 +16,22 @@ import {
 } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
-import type { GanetiNode } from '../../ganeti/queries.ts';
+import { findLastReadmissionMs } from '../../ganeti/node-roles.ts';
 import { adviseOnPermissionRefusal } from '../../permissions/rules/context.ts';
 import { narrowRefusalKind, predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, listEndedJobs, listNodesBeingMarkedOffline } from './jobs.ts';
+import {
+  type AdministratorClaim,
+  findAdministratorClaim,
+  findOfflineCause,
+  findReasonToReturnAtOnce,
+  haveFailoversEnded,
+  isReturnWanted,
+  MAX_CLOCK_SKEW_MS,
+  MIN_RETURN_INTERVAL_MS,
+} from './returns.ts';
 
 /** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
 type ReadmitRule =
@@ -31,8 +41,9 @@ type ReadmitRule =
   | 'pause'
   | 'not-allowed'
   | 'ganeti-not-known'
-  | 'not-ours'
-  | 'changed-since'
+  | AdministratorClaim['rule']
+  | 'recovering'
+  | 'needed'
   | 'readmitted-before'
   | 'not-healthy'
   | 'job-failed'
@@ -55,10 +66,8 @@ export type ReadmitDecision = {
   | { readonly kind: 'wait'; readonly untilMs: number }
 );
 
-/**
- * The minimum time between two automatic readmissions. A node that fails twice a day needs an administrator.
- */
-export const MIN_READMIT_INTERVAL_MS = 24 * 60 * 60 * 1000;
+/** How many jobs may fail to set a needed node online in one outage. Any other node gets one job. */
+const MAX_JOBS_FOR_NEEDED_NODE = 3;
 
 /** Decides whether a node that has rejoined is set online. If any fact is missing, it stays offline. */
 export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): ReadmitDecision {
@@ -84,10 +93,26 @@ export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): Read
   }
   if (blocker !== undefined) return keepOffline(node, blocker.rule, blocker.why);
 
+  const entry = snapshot.ganeti?.nodes.find(({ name }) => name === node);
+  const urgency = findReasonToReturnAtOnce(state, snapshot);
+  const isCauseKnown = entry !== undefined && findOfflineCause(entry, snapshot) !== undefined;
+  if (!isCauseKnown || (urgency !== undefined && !haveFailoversEnded(snapshot))) {
+    return skip('recovering', `${node} is back, and is checked for readmission after the failovers`);
+  }
+
+  return decideByHealth(node, urgency, snapshot);
+}
+
+/**
+ * Decides about a node that no rule keeps offline, by its checks and by how long it has been healthy.
+ *
+ * @param urgency Why the node need not stay healthy for `nodes.readmit-after` first, if that is so.
+ */
+function decideByHealth(node: string, urgency: string | undefined, snapshot: NodesSnapshot): ReadmitDecision {
   const { settings, conditions, nowMs } = snapshot;
   const sinceMs = findNodeHealthySinceMs(conditions, node) ?? nowMs;
   const untilMs = sinceMs + settings.readmitAfterMs;
-  if (nowMs < untilMs) {
+  if (urgency === undefined && nowMs < untilMs) {
     const text = `${node} is back, but offline in Ganeti; it is set online at ${formatTime(untilMs)} if it stays healthy`;
     return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
   }
@@ -97,8 +122,9 @@ export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): Read
     return { ...keepOffline(node, 'objection', objection.text), remedy: objection.remedy };
   }
 
-  const text = `${node} is set online: in Pacemaker it has been healthy since ${formatTime(sinceMs)}`;
-  return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
+  const rule = urgency === undefined ? 'healthy-long-enough' : 'needed';
+  const because = urgency ?? `in Pacemaker it has been healthy since ${formatTime(sinceMs)}`;
+  return { about: 'readmit', node, kind: 'readmit', rule, text: `${node} is set online: ${because}` };
 }
 
 function keepOffline(node: string, rule: ReadmitRule, why: string): ReadmitDecision {
@@ -111,14 +137,15 @@ type ReadmitBlock = { readonly rule: ReadmitRule; readonly why: string } | undef
 /** Returns the first rule that forbids the automatic readmission of the node. */
 function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock {
   const { settings, ganeti, nowMs } = snapshot;
-  const jobs = listEndedJobs(snapshot.entries, state.node, 'readmit');
-  if (snapshot.onMaster && jobs.some(({ outcome }) => outcome === 'failed')) {
+  const isUrgent = findReasonToReturnAtOnce(state, snapshot) !== undefined;
+  if (countFailedJobs(state.node, snapshot) >= (isUrgent ? MAX_JOBS_FOR_NEEDED_NODE : 1)) {
     return { rule: 'job-failed', why: 'the job to set it online has failed' };
   }
 
   if (settings.onReturn === 'offline') {
     return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
   }
+  if (!isReturnWanted(state, snapshot)) return { rule: 'on-return', why: 'no guest is known to need it' };
 
   const refusal = predictPermissionRefusal(permissionContextFromSnapshot(snapshot), 'readmit');
   if (refusal !== undefined) {
@@ -128,27 +155,26 @@ function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock 
   const node = ganeti?.nodes.find(({ name }) => name === state.node);
   if (node === undefined) return { rule: 'ganeti-not-known', why: 'luxid did not report its state' };
 
-  const tagBlocker = checkOwnershipTags(node, nowMs);
-  if (tagBlocker !== undefined) return tagBlocker;
+  const claim = findAdministratorClaim(state, snapshot);
+  if (claim !== undefined) return claim;
+
+  // The daily limit must not keep a guest down, because Ganeti alone would start it after each boot.
+  const readmittedMs = findLastReadmissionMs(node.tags);
+  if (!isUrgent && readmittedMs !== undefined && nowMs - readmittedMs < MIN_RETURN_INTERVAL_MS) {
+    return { rule: 'readmitted-before', why: `it was set online before, at ${formatTime(readmittedMs)}` };
+  }
 
   return isNodeHealthyMember(state) ? undefined : { rule: 'not-healthy', why: explainNodeState(state) };
 }
 
-/**
- * Returns why the node must not be set online automatically: ganeti-ha did not mark it offline, somebody has
- * modified it since, or it was already readmitted within the last day.
- */
-function checkOwnershipTags({ serial, ownershipTags }: GanetiNode, nowMs: number): ReadmitBlock {
-  const { offlinedSerial, readmittedMs } = ownershipTags;
-  if (offlinedSerial === undefined) {
-    return { rule: 'not-ours', why: 'no tag says that ganeti-ha marked it offline' };
-  }
-  if (offlinedSerial !== serial) {
-    return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
-  }
+/** Counts the jobs of this master that have failed to set the node online since it was last marked offline. */
+function countFailedJobs(node: string, { entries, onMaster }: NodesSnapshot): number {
+  if (!onMaster) return 0;
 
-  if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
-  return { rule: 'readmitted-before', why: `it was set online before, at ${formatTime(readmittedMs)}` };
+  const marked = entries.findLastIndex((entry) => entry.event === 'offline-submitted' && entry.node === node);
+  return listEndedJobs(entries.slice(marked + 1), node, 'readmit').filter(
+    ({ outcome }) => outcome === 'failed',
+  ).length;
 }
 
 /** Why the node cannot be set online now, and what to do about it. */
@@ -156,9 +182,6 @@ export interface ReadmitObjection {
   readonly text: string;
   readonly remedy: Remedy;
 }
-
-/** The largest clock difference that Ganeti accepts (constants.NODE_MAX_CLOCK_SKEW). */
-const MAX_CLOCK_SKEW_MS = 150_000;
 
 /** Returns all known reasons against setting the node online, the most serious first. */
 export function findReadmitObjections(node: string, snapshot: NodesSnapshot): readonly ReadmitObjection[] {

@@ -191,6 +191,8 @@ export interface FencingTarget {
   readonly unknown: string | false;
   readonly isInMaintenance: boolean;
   readonly isInStandby: boolean;
+  /** Whether the node has left with a clean shutdown, so that it must not be switched on after its fencing. */
+  readonly wasShutDown?: true;
   /** Whether the node is up, and the cluster may lose quorum without it. */
   readonly costsQuorum: boolean;
 }

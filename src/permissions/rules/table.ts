@@ -111,7 +111,12 @@ const TABLE = {
   },
   'confirm-off': { does: 'tell Pacemaker that a node is off', person: ['minority'] },
   'continue-alone': { does: 'give one of two nodes quorum, because the other one is off', person: [] },
-  'power-on': { does: 'switch a node on', rehearsal: [] },
+  'power-on': {
+    does: 'switch a fenced node on',
+    automatic: [...UNATTENDED, 'fencing-off'],
+    rehearsal: [],
+    person: NODE_FLAGS.person,
+  },
 
   // The actions in jobs.ts, which submit or end Ganeti jobs.
   'mark-offline': {

@@ -28,6 +28,7 @@ import {
 } from '../tags.ts';
 import { isBlockedByGuestState } from './guest-diagnosis.ts';
 import { isStartOrFailover, type JobIndex } from './jobs.ts';
+import { chooseReinstallDelayMs } from './needed-nodes.ts';
 import { getRepairTypeOfStep, mayStartRepair, permitsRepairType } from './policy.ts';
 import {
   describeFailedAttempts,
@@ -451,9 +452,10 @@ function findNodeReturnWait(
   jobs: readonly RepairJob[],
   instanceCase: InstanceRepairFacts,
 ): RepairWaitExplanation | undefined {
-  const { instance, nowMs, reinstallDelayMs = 0 } = instanceCase;
+  const { instance, nowMs } = instanceCase;
   if (step === 'replace-secondary') return findReasonToDelayReplaceSecondary(instance, instanceCase);
 
+  const reinstallDelayMs = chooseReinstallDelayMs(instanceCase);
   const isFirstReinstall = step === 'reinstall' && jobs.length === 0;
   const ageMs = nowMs - pending.since * 1_000;
   if (!isFirstReinstall || ageMs >= reinstallDelayMs) return undefined;

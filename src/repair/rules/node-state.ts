@@ -6,7 +6,11 @@ import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attribut
 import { isRebootingOrPoweringOff } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { isGoneWithoutFencingProof, type NodeLivenessAnswer } from '../../cluster/rules/node-state.ts';
+import { determineOutageCause, findPowerOnSinceFencing } from '../../cluster/rules/power-history.ts';
+import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
+import { findLastReadmissionMs } from '../../ganeti/node-roles.ts';
+import { BOOT_GRACE_MS } from '../../nodes/rules/missing.ts';
 import { isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import type { RepairNode } from '../facts.ts';
 
@@ -76,6 +80,31 @@ export function isOfflineNodeProbeNeeded(
   state: ClusterNode | undefined,
 ): boolean {
   return offline && state?.state !== 'member';
+}
+
+/** Determines whether a failed node is about to return to service, or has just done so. */
+export function describeNodeReturn(
+  { tags }: ConfiguredNode,
+  state: ClusterNode | undefined,
+  clusterTags: readonly string[],
+  nowMs: number,
+): Pick<RepairNode, 'isExpectedBack' | 'hasJustReturned'> {
+  if (state === undefined) return {};
+
+  const isRecent = (atMs: number | undefined): boolean =>
+    atMs !== undefined && Math.abs(nowMs - atMs) < BOOT_GRACE_MS;
+  const powerOn = findPowerOnSinceFencing(state);
+  const wasJustSwitchedOn = powerOn?.status === 'success' && isRecent(powerOn.completedMs);
+
+  const mayBeSwitchedOn =
+    powerOn?.completedMs === undefined &&
+    readSetting(clusterTags, 'nodes.on-return') !== 'offline' &&
+    determineOutageCause(state.fencings) === 'lost';
+
+  return {
+    ...((mayBeSwitchedOn || wasJustSwitchedOn) && { isExpectedBack: true }),
+    ...((wasJustSwitchedOn || isRecent(findLastReadmissionMs(tags))) && { hasJustReturned: true }),
+  };
 }
 
 /** Returns why no instance may be started on this node now, or undefined if one may. */

@@ -264,6 +264,8 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
         ? `Pacemaker's reason to fence ${node} is not known. Search Pacemaker's log on ${origin} for "Fence".`
         : `Pacemaker's reason to fence ${node}: "${reason}".${explainReason(reason)}`,
     rehearsal: `${requested} by gnt-ha rehearse.`,
+    shutdown: `${requested} by ganeti-ha, because the node stayed away from the cluster.`,
+    return: `${requested} by ganeti-ha.`,
     missing: `${requested} by ganeti-ha, because the node stayed away from the cluster.`,
     fault: `${requested} by ganeti-ha, because the node reported a fault. See: gnt-ha incidents`,
     powercycle: `No fence device fenced ${node}. ganeti-ha rebooted it through noded, because nodes.use-powercycle is set.`,

@@ -105,6 +105,7 @@ function toDecision(entry: EventLine): Decision | undefined {
     // These problems disappear by themselves, or the action is done only if it is still needed.
     case 'traffic-blocked':
     case 'fencing-requested':
+    case 'power-on-requested':
     case 'powercycle-requested':
     case 'powercycle-proven':
     case 'connections-closed':

@@ -143,9 +143,11 @@ async function askLevels(
   { origin, target, action }: FencingOrder,
   attempt: number,
 ): Promise<{ readonly ok: boolean; readonly effect?: boolean }> {
-  const outcome = isFenceDeviceBanned(origin, 'bmc')
-    ? { ok: false }
-    : (faults.fence?.(target.name, attempt) ?? { ok: true });
+  const staysOff = action === 'on' && target.host.hasPowerFault === true;
+  const outcome =
+    staysOff || isFenceDeviceBanned(origin, 'bmc')
+      ? { ok: false }
+      : (faults.fence?.(target.name, attempt) ?? { ok: true });
   await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
   if (outcome.ok || watchdogMs === undefined || action === 'on') return outcome;
 
@@ -264,7 +266,7 @@ function reportResult(
   for (const partition of listPartitions(living)) {
     if (isFenced && target !== undefined) {
       markFenced(partition, target);
-    } else if (!hasSucceeded) {
+    } else if (!hasSucceeded && event.action !== 'on') {
       partition.attempts.set(event.target, (partition.attempts.get(event.target) ?? 0) + 1);
     }
     markChanged(partition);

@@ -40,7 +40,14 @@ function createDiagnoseReport(status: string | undefined): object {
 
 /** Commands for hosts: power, network, disks, clocks and `gnt-ha`. */
 const hostVerbs: Verbs = {
-  'power-off': forEachHost('HOST…', 'the power fails', ({ world }, host) => world.powerOff(host)),
+  'power-off': forEachHost(
+    'HOST…',
+    'the power fails, and no fence device can switch it on',
+    ({ world }, host) => {
+      host.hasPowerFault = true;
+      world.powerOff(host);
+    },
+  ),
   'power-on': forEachHost('HOST…', 'the host boots', ({ world }, host) => world.powerOn(host)),
   cut: forHosts('HOST…', 'these hosts can reach only each other', ({ world }, hosts) => world.cut(hosts)),
   heal: forHosts('HOST…', 'the network of these hosts works again', ({ world }, hosts) => world.heal(hosts)),

@@ -203,6 +203,7 @@ function createSwitches(
     powerOn: (host) => {
       if (host.on) return;
       host.on = true;
+      host.hasPowerFault = false;
       host.boot++;
       for (const hook of hooks) hook.booted?.(host);
       networkChanged();

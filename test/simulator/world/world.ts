@@ -61,6 +61,8 @@ export interface SimHost {
   segment: number;
   /** How far this host's clock is ahead of the world's clock, in milliseconds. */
   skewMs: number;
+  /** Whether the host's power has failed, so that its fence device cannot switch it on. */
+  hasPowerFault?: boolean;
   readonly disk: Disk;
   /** Additional addresses of the host, such as the master IP. */
   readonly addresses: Set<string>;

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queryTable } from '../../../src/ganeti/luxi-table.ts';
-import { readOfflineHistoryTags } from '../../../src/ganeti/node-roles.ts';
 import { findJobsHoldingNeededLocks } from '../../../src/ganeti/open-jobs.ts';
 import { queryClusterInfo, queryConfigValues, queryLocks, queryNodes } from '../../../src/ganeti/queries.ts';
 import { isProtocolError, replayed, tableOf } from './scripted-luxid.ts';
@@ -19,7 +18,6 @@ const H3 = {
   powered: undefined,
   serial: 1,
   changedMs: 1_797_794_805_370,
-  ownershipTags: readOfflineHistoryTags([]),
   tags: [],
 };
 

@@ -134,11 +134,10 @@ test('an unanswered job request may have been accepted, an unanswered query chan
   }
 });
 
-test('the message names what the next pass will do, and what will not be done at all', () => {
-  const none = { usePoweroff: false, onReturn: 'offline' } as const;
+test('the message names what the next pass will do', () => {
+  const none = { usePoweroff: false } as const;
   const power = { ...none, usePoweroff: true };
-  const readmit = { ...none, onReturn: 'readmit' } as const;
-  const done = { offlined: ['h3'], powered: [], tagged: [] };
+  const done = { offlined: ['h3'], powered: [] };
   assert.match(
     describeJobsSkippedForSlowLuxid(['h3', 'h4'], done, none) ?? '',
     /the next passes mark h4 offline\.$/,
@@ -147,11 +146,6 @@ test('the message names what the next pass will do, and what will not be done at
     describeJobsSkippedForSlowLuxid(['h3'], done, power) ?? '',
     /: the next pass powers off h3\.$/,
   );
-  assert.match(
-    describeJobsSkippedForSlowLuxid(['h3'], done, readmit) ?? '',
-    /: h3 is not set online automatically\.$/,
-  );
   assert.equal(describeJobsSkippedForSlowLuxid(['h3'], { ...done, powered: ['h3'] }, power), undefined);
-  assert.equal(describeJobsSkippedForSlowLuxid(['h3'], { ...done, tagged: ['h3'] }, readmit), undefined);
   assert.equal(describeJobsSkippedForSlowLuxid(['h3'], done, none), undefined);
 });

@@ -26,7 +26,7 @@ const CLUSTER_INFO = {
   use_external_mip_script: false,
 };
 
-const NODE = { name: 'h1', ownershipTags: { tags: [] }, masterCapable: true } as unknown as GanetiNode;
+const NODE = { name: 'h1', tags: [], masterCapable: true } as unknown as GanetiNode;
 
 for (const [title, hook, pidFile, expected] of [
   [

@@ -10,7 +10,6 @@ import {
   describeLuxidFailure,
   submitMarkOfflineJobs,
   submitPowerOffJobs,
-  tagNodesAsOfflinedByHa,
 } from '../../../src/nodes/offline.ts';
 import { type PlannedNodeAction, planNodePass } from '../../../src/nodes/rules/plan.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
@@ -25,8 +24,7 @@ const offline = (node: string): PlannedNodeAction => ({
   evidence: [],
 });
 const power = (node: string): PlannedNodeAction => ({ do: 'power', node });
-const tag = (node: string): PlannedNodeAction => ({ do: 'tag-offline', node, serial: 7 });
-const allFor = (node: string): PlannedNodeAction[] => [offline(node), power(node), tag(node)];
+const allFor = (node: string): PlannedNodeAction[] => [offline(node), power(node)];
 
 /** Carries out the actions in a cluster of four. luxid numbers the jobs from 1, and runs none of them. */
 async function submit(
@@ -60,9 +58,8 @@ async function submit(
 
       const jobs = await submitMarkOfflineJobs(submitter, ganeti);
       const powered = await submitPowerOffJobs(submitter, jobs);
-      const tagged = await tagNodesAsOfflinedByHa(submitter, jobs);
       return {
-        done: { offlined: [...jobs.keys()], powered, tagged },
+        done: { offlined: [...jobs.keys()], powered },
         events: eventLog.entries().map(({ event }) => event),
       };
     }),
@@ -72,7 +69,7 @@ async function submit(
 }
 
 describe('the jobs for dead nodes', () => {
-  it('power off and tag each node only after its own offline job has succeeded', async () => {
+  it('power off each node only after its own offline job has succeeded', async () => {
     const { ops, done } = await submit([...allFor('h2'), ...allFor('h3')]);
     assert.deepEqual(
       ops.map((op) => [op.OP_ID, op.node_name ?? op.node_names ?? op.name, op.depends]),
@@ -81,22 +78,19 @@ describe('the jobs for dead nodes', () => {
         ['OP_NODE_SET_PARAMS', 'h3', null],
         ['OP_OOB_COMMAND', ['h2'], [[1, ['success']]]],
         ['OP_OOB_COMMAND', ['h3'], [[2, ['success']]]],
-        ['OP_TAGS_SET', 'h2', [[1, ['success']]]],
-        ['OP_TAGS_SET', 'h3', [[2, ['success']]]],
       ],
     );
-    assert.deepEqual(done, { offlined: ['h2', 'h3'], powered: ['h2', 'h3'], tagged: ['h2', 'h3'] });
+    assert.deepEqual(done, { offlined: ['h2', 'h3'], powered: ['h2', 'h3'] });
   });
 
   it('are logged after the decision, and name their source', async () => {
     const { events, ops } = await submit(allFor('h2'));
     assert.deepEqual(events, ['decided', 'offline-submitted', 'power-submitted']);
     for (const op of ops) assert.match(String(op.reason), /^test,/);
-    assert.deepEqual(ops[2]?.tags, ['ocf:node-offline:offlined:10']);
   });
 
   it('ask luxid nothing if no node is to be marked offline', async () => {
-    assert.deepEqual((await submit([power('h2'), tag('h2')])).methods, []);
+    assert.deepEqual((await submit([power('h2')])).methods, []);
   });
 
   it('power off a node after the offline job of an earlier pass', async () => {
@@ -106,17 +100,17 @@ describe('the jobs for dead nodes', () => {
 
   it('leave out a node whose offline job is rejected, but not the next one', async () => {
     const { done } = await submit([...allFor('h2'), ...allFor('h3')], { rejected: /SET_PARAMS.*h2/ });
-    assert.deepEqual(done, { offlined: ['h3'], powered: ['h3'], tagged: ['h3'] });
+    assert.deepEqual(done, { offlined: ['h3'], powered: ['h3'] });
   });
 
-  it('do not count a rejected power job or tag job as submitted', async () => {
-    const { done } = await submit(allFor('h2'), { rejected: /OOB|TAGS/ });
-    assert.deepEqual(done, { offlined: ['h2'], powered: [], tagged: [] });
+  it('do not count a rejected power job as submitted', async () => {
+    const { done } = await submit(allFor('h2'), { rejected: /OOB/ });
+    assert.deepEqual(done, { offlined: ['h2'], powered: [] });
   });
 
   it('end after the first offline job if the snapshot has expired', async () => {
     const { done } = await submit([...allFor('h2'), ...allFor('h3')], { isExpired: true });
-    assert.deepEqual(done, { offlined: ['h2'], powered: [], tagged: [] });
+    assert.deepEqual(done, { offlined: ['h2'], powered: [] });
   });
 
   it('only mark the fenced node offline in observe mode, and cut no power', async () => {
@@ -156,17 +150,13 @@ describe('the report of a failed call to luxid', () => {
 });
 
 describe('the report of an expired snapshot', () => {
-  const submitted = { offlined: ['a', 'b'], powered: ['a'], tagged: ['b'] };
+  const submitted = { offlined: ['a', 'b'], powered: ['a'] };
 
   it('names each skipped job', () => {
     const text = describeJobsSkippedForSlowLuxid(['a', 'b', 'c'], submitted, {
       usePoweroff: true,
-      onReturn: 'readmit',
     });
-    assert.match(
-      text ?? '',
-      /jobs: the next passes mark c offline; the next pass powers off b; a is not set online/,
-    );
+    assert.match(text ?? '', /jobs: the next passes mark c offline; the next pass powers off b/);
   });
 
   it('is left out if the settings ask for no further job', () => {

@@ -25,7 +25,7 @@ const DEFAULTS = {
   limit: undefined,
   usePoweroff: false,
   cooldownMs: 600_000,
-  onReturn: 'offline',
+  onReturn: 'needed',
   readmitAfterMs: 600_000,
 };
 

@@ -31,7 +31,6 @@ export interface SnapshotChanges extends Partial<NodesSnapshot> {
   readonly state?: StateText;
   /** Changes of `b` in Ganeti. Undefined: luxid was not asked. */
   readonly node?: Partial<GanetiNode> | undefined;
-  readonly tags?: Partial<GanetiNode['ownershipTags']>;
   readonly set?: Partial<NodePassSettings>;
   readonly quorum?: boolean;
   readonly maintenanceMode?: boolean;
@@ -78,20 +77,15 @@ function ganetiNode(name: string, changes: Partial<GanetiNode> = {}): GanetiNode
     powered: undefined,
     serial: 7,
     changedMs: undefined,
-    ownershipTags: {
-      offlinedSerial: undefined,
-      readmittedMs: undefined,
-      tags: [],
-    },
     ...changes,
   };
 }
 
 /** A healthy cluster of three nodes, asked by its master `a`, with some changes that concern the node `b`. */
 export function snapshotOf(changes: SnapshotChanges = {}): NodesSnapshot {
-  const { state = 'member online', node = {}, tags = {}, set = {}, quorum = true, jobs = [] } = changes;
+  const { state = 'member online', node = {}, set = {}, quorum = true, jobs = [] } = changes;
   const b = ganetiNode('b', node);
-  const nodes = [ganetiNode('a'), { ...b, ownershipTags: { ...b.ownershipTags, ...tags } }, ganetiNode('c')];
+  const nodes = [ganetiNode('a'), b, ganetiNode('c')];
   const wasAsked = !('node' in changes) || changes.node !== undefined;
   const sinceMs = changes.since ?? NOW;
   return {
@@ -158,10 +152,12 @@ export function snapshotOf(changes: SnapshotChanges = {}): NodesSnapshot {
 /** Returns the changes that are fields of a snapshot. */
 function ownFields(changes: SnapshotChanges): Partial<NodesSnapshot> {
   const { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions } = changes;
-  const { peers, isMasterIpMissing } = changes;
+  const { peers, isMasterIpMissing, returns } = changes;
   const given = { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions };
   return Object.fromEntries(
-    Object.entries({ ...given, peers, isMasterIpMissing }).filter(([, value]) => value !== undefined),
+    Object.entries({ ...given, peers, isMasterIpMissing, returns }).filter(
+      ([, value]) => value !== undefined,
+    ),
   );
 }
 

@@ -6,12 +6,15 @@ import fc from 'fast-check';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import type { RejoinedNodeHealthReport } from '../../../../src/cluster/rules/snapshot.ts';
 import type { PeerConfdAnswer } from '../../../../src/cluster/rules/votes.ts';
+import { formatReadmittedTag } from '../../../../src/ganeti/node-roles.ts';
 import { listNodesCountedAgainstLimit } from '../../../../src/nodes/rules/offline.ts';
 import { planNodePass } from '../../../../src/nodes/rules/plan.ts';
-import { findReadmitObjections, MIN_READMIT_INTERVAL_MS } from '../../../../src/nodes/rules/readmit.ts';
+import { findReadmitObjections } from '../../../../src/nodes/rules/readmit.ts';
+import { MIN_RETURN_INTERVAL_MS } from '../../../../src/nodes/rules/returns.ts';
 import type { Pause } from '../../../../src/permissions/rules/overrides.ts';
 import type { LogEntry } from '../../../../src/state/event-log.ts';
 import { NOW, type SnapshotChanges, type StateText, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { returnFactsOf } from './return-facts.ts';
 
 const PAUSE: Pause = { id: 'x', who: 'root@a', why: 'upgrade', untilMs: undefined };
 const PAUSED = { overrides: { kind: 'ok', value: { pauses: [PAUSE], liftedLimits: [] } } } as const;
@@ -55,12 +58,14 @@ function jobFailed(purpose: 'readmit' | 'offline', ...agesMs: readonly number[])
 describe('a member that is offline in Ganeti', () => {
   const base: SnapshotChanges = {
     node: { offline: true },
-    tags: { offlinedSerial: 7 },
+    returns: returnFactsOf(),
     set: { onReturn: 'readmit', readmitAfterMs: 60_000 },
     since: NOW - 60_000,
   };
-  const DAY = MIN_READMIT_INTERVAL_MS;
-  const readmitted = (ageMs: number) => ({ tags: { offlinedSerial: 7, readmittedMs: NOW - ageMs } });
+  const DAY = MIN_RETURN_INTERVAL_MS;
+  const readmitted = (ageMs: number) => ({
+    node: { offline: true, tags: [formatReadmittedTag(NOW - ageMs)] },
+  });
   runCases(base, [
     ['is set online when it was healthy long enough', {}, 'readmit readmit healthy-long-enough'],
     ['waits until it was healthy long enough', { since: NOW - 59_999 }, 'readmit wait delay'],
@@ -68,9 +73,17 @@ describe('a member that is offline in Ganeti', () => {
     ['stays offline without quorum', { quorum: false }, 'readmit blocked no-quorum'],
     ['stays offline in maintenance mode', { maintenanceMode: true }, 'readmit blocked maintenance-mode'],
     ['stays offline during a pause', PAUSED, 'readmit blocked pause'],
-    ['stays offline if an administrator marked it', { tags: {} }, 'readmit blocked not-ours'],
-    ['stays offline after a later change', { tags: { offlinedSerial: 6 } }, 'readmit blocked changed-since'],
-    ['is not set online twice in a day', readmitted(DAY - 1), 'readmit blocked readmitted-before'],
+    [
+      'stays offline if an administrator marked it',
+      { returns: returnFactsOf({ cause: 'not-ours' }) },
+      'readmit blocked not-ours',
+    ],
+    [
+      'is examined again after a later change',
+      { returns: returnFactsOf({ serial: 6 }) },
+      'readmit nothing recovering',
+    ],
+    ['is not set online twice in a day', readmitted(DAY - 1_000), 'readmit blocked readmitted-before'],
     ['is set online again after a day', readmitted(DAY), 'readmit readmit healthy-long-enough'],
     ['stays offline in standby', { state: 'member online standby' }, 'readmit blocked not-healthy'],
     ['is still joining', { state: 'member pending' }, 'readmit nothing joining'],
@@ -82,6 +95,32 @@ describe('a member that is offline in Ganeti', () => {
     ['stays offline if luxid does not answer', {}, 'readmit blocked ganeti-not-known'],
     ['is set online only by the master', { onMaster: false }, 'readmit nothing decided-on-master'],
   ]);
+
+  describe('and that a guest needs', () => {
+    const needed = (changes: Parameters<typeof returnFactsOf>[0] = {}) => ({
+      returns: returnFactsOf({ isNeeded: true, ...changes }),
+    });
+
+    runCases({ node: { offline: true }, ...needed() }, [
+      ['is set online at once by default', {}, 'readmit readmit needed'],
+      ['is set online twice in a day', readmitted(60_000), 'readmit readmit needed'],
+      ['is set online after it was shut down', needed({ cause: 'down' }), 'readmit readmit needed'],
+      ['waits for the failovers', needed({ isRecovering: true }), 'readmit nothing recovering'],
+      ['stays offline if the setting says so', { set: { onReturn: 'offline' } }, 'readmit blocked on-return'],
+      [
+        'stays offline after gnt-ha fence',
+        needed({ cause: 'fenced-by-hand' }),
+        'readmit blocked fenced-by-hand',
+      ],
+      [
+        'stays offline in maintenance',
+        { node: { offline: true, tags: ['ocf:maintenance:on'] } },
+        'readmit blocked planned-work',
+      ],
+      ['gets a third job', jobFailed('readmit', 2, 1), 'readmit readmit needed'],
+      ['gets no fourth job', jobFailed('readmit', 3, 2, 1), 'readmit blocked job-failed'],
+    ]);
+  });
 
   it('is checked before it is set online, and stays offline if there is an objection', () => {
     assert.deepEqual(planNodePass(snapshotOf(base)).unchecked, ['b']);
@@ -103,7 +142,11 @@ const HEALTHY_CHECK: RejoinedNodeHealthReport = {
 
 it('a node that was changed in Ganeti stays offline, and the reason says so', () => {
   const { nodes } = planNodePass(
-    snapshotOf({ node: { offline: true }, tags: { offlinedSerial: 6 }, set: { onReturn: 'readmit' } }),
+    snapshotOf({
+      node: { offline: true },
+      returns: returnFactsOf({ cause: 'changed-since' }),
+      set: { onReturn: 'readmit' },
+    }),
   );
   assert.match(nodes[1]?.text ?? '', /changed in Ganeti since/);
 });
@@ -221,7 +264,6 @@ describe('the actions of a pass', () => {
     ['before luxid has answered', { ...dead, node: undefined }, ''],
     ['with a drained queue', { ...dead, queueDrained: true }, ''],
     ['with use-poweroff', { ...dead, set: { usePoweroff: true } }, `${marked} power`],
-    ['with on-return:readmit', { ...dead, set: { onReturn: 'readmit' } }, `${marked} tag-offline`],
     ['if a newer configuration names another master', { ...dead, ...otherMaster(11) }, ''],
     ['if it does so against a majority', { ...dead, ...otherMaster(11, names('d', 'a', 10)) }, marked],
     ['if an older one does', { ...dead, ...otherMaster(9) }, `${marked} push-config`],
@@ -277,11 +319,10 @@ it('in all snapshots, only nodes that ganeti-ha marked offline are changed back'
       fc.uniqueArray(fc.constantFrom(...rules), { minLength: 1, maxLength: 3 }),
     )
     .map(([name, list]) => [name, ...list].join(' ') as StateText);
-  const serial = fc.option(fc.integer({ min: 6, max: 8 }), { nil: undefined });
   const drawn = fc.record({
     state,
     node: fc.record({ offline: fc.boolean(), drained: fc.boolean() }),
-    tags: fc.record({ offlinedSerial: serial }),
+    returns: fc.record({ serial: fc.integer({ min: 6, max: 8 }), isNeeded: fc.boolean() }).map(returnFactsOf),
     set: fc.record({
       onReturn: fc.constantFrom('offline' as const, 'readmit' as const),
     }),
@@ -292,10 +333,10 @@ it('in all snapshots, only nodes that ganeti-ha marked offline are changed back'
   fc.assert(
     fc.property(drawn, (changes) => {
       const [, kind] = decided(changes).split(' ');
-      const { node, tags, state: seen, set, quorum, maintenanceMode } = changes;
+      const { node, returns, state: seen, set, quorum, maintenanceMode } = changes;
       if (kind === 'readmit') assert.ok(quorum && !maintenanceMode && /^(member|left) /.test(seen));
       if (kind === 'readmit') {
-        assert.ok(node.offline && tags.offlinedSerial === 7 && set.onReturn === 'readmit');
+        assert.ok(node.offline && returns.causes[0]?.serial === 7 && set.onReturn === 'readmit');
       }
     }),
     { numRuns: 3_000, seed: 7 },

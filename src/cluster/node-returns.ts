@@ -1,0 +1,40 @@
+// Reads the facts that decide whether a failed node is switched on and readmitted without an administrator.
+
+import type { Env } from '../env/env.ts';
+import { readSsconfLinesOrEmpty, type Ssconf } from '../ganeti/ssconf.ts';
+import { queryResourcePlacement } from '../pacemaker/cib.ts';
+import { readOfflineCauseRecords, readPowerOnRecords } from '../pacemaker/return-records.ts';
+import { readRepairState } from '../state/repair-state.ts';
+import { type ClusterSnapshot, findNodeState, hasQuorum, type NodeReturnFacts } from './rules/snapshot.ts';
+import { findMasterSuccessors } from './rules/successors.ts';
+
+const PLACEMENT_TIMEOUT_MS = 5_000;
+
+/** Reads which nodes are needed, and why they are offline. No process is started while the master is a member. */
+export async function observeNodeReturnFacts(
+  env: Env,
+  ssconf: Ssconf,
+  cluster: ClusterSnapshot,
+): Promise<NodeReturnFacts> {
+  return {
+    needs: readRepairState(env)?.needs,
+    causes: readOfflineCauseRecords(env),
+    powerOns: readPowerOnRecords(env),
+    needsMaster: await areInstancesLeftWithoutMaster(env, ssconf, cluster),
+  };
+}
+
+/** Whether the cluster has instances, its master is gone, and no member can take the role. */
+async function areInstancesLeftWithoutMaster(
+  env: Env,
+  ssconf: Ssconf,
+  cluster: ClusterSnapshot,
+): Promise<boolean> {
+  const state = findNodeState(cluster, ssconf.masterNode);
+  if (state === 'member' || state === 'lost' || !hasQuorum(cluster)) return false;
+  if (readSsconfLinesOrEmpty(env.files, 'instance_list').length === 0) return false;
+
+  const placement = await queryResourcePlacement(env, PLACEMENT_TIMEOUT_MS);
+  const successors = findMasterSuccessors(ssconf, cluster, placement);
+  return successors?.stopped === null && successors.able.length === 0;
+}

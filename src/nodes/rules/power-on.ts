@@ -1,0 +1,181 @@
+// Decides which fenced nodes ganeti-ha switches on again without an administrator.
+//
+// A node that boots starts no guest by itself: only a master does that. These rules therefore make sure that
+// the booting nodes cannot elect a master of their own, even if they are still cut off. The working master
+// starts nothing on an offline node. For an online node, `addSnapshotToFencingHistory` ends the proof of fencing.
+
+import { hasStaleFencingProof, isPoweredOffByFencing } from '../../cluster/rules/dead.ts';
+import type { ClusterNode } from '../../cluster/rules/node.ts';
+import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
+import {
+  determineOutageCause,
+  findLastSuccessMs,
+  findPowerOnSinceFencing,
+  isAutomaticPowerOn,
+} from '../../cluster/rules/power-history.ts';
+import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
+import { hasEnoughNodesForMasterVote } from '../../cluster/rules/votes.ts';
+import { formatTime } from '../../env/format.ts';
+import { findLastFencing } from '../../pacemaker/fencing.ts';
+import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
+import { findUnfixedFaults } from '../../state/incident-tags.ts';
+import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import { findMarkOfflineJobsWithoutPowerOff, hasUnfinishedJob } from './jobs.ts';
+import { BOOT_GRACE_MS } from './missing.ts';
+import type { NodePassPlan } from './plan.ts';
+import {
+  findAdministratorClaim,
+  findOfflineCause,
+  findReasonToReturnAtOnce,
+  haveFailoversEnded,
+  isReturnWanted,
+  MIN_RETURN_INTERVAL_MS,
+} from './returns.ts';
+
+/** What happens to the power of a fenced node whose return is wanted. `text` completes the word "It". */
+export interface PowerOnDecision {
+  /** After `blocked` and `failed`, the node needs an administrator. */
+  readonly kind: 'power-on' | 'wait' | 'booting' | 'blocked' | 'failed';
+  readonly text: string;
+}
+
+/** How long a cluster without a master gets to start one, before the fenced candidates are switched on. */
+const MASTER_FAILOVER_MS = 60_000;
+
+/** How long a request that has not reached Pacemaker is repeated, for example because its master has died. */
+const REQUEST_WINDOW_MS = 180_000;
+
+/** Whether the node was fenced, and has given no sign of life since. */
+export function isSilentSinceFencing(state: ClusterNode): boolean {
+  return isPoweredOffByFencing(state) || hasStaleFencingProof(state);
+}
+
+/** Decides whether to switch a node on now. Returns undefined unless it is fenced, and its return is wanted. */
+export function decidePowerOn(
+  state: ClusterNode,
+  snapshot: NodesSnapshot,
+  plan: NodePassPlan,
+): PowerOnDecision | undefined {
+  if (!isSilentSinceFencing(state) || !isReturnWanted(state, snapshot)) return undefined;
+
+  const attempt = describeAttempt(state, snapshot);
+  if (attempt !== undefined) return attempt;
+
+  const obstacle = findReasonToStayOff(state, snapshot) ?? findClusterObstacle(plan);
+  if (obstacle !== undefined) return { kind: 'blocked', text: `is not switched on: ${obstacle}` };
+
+  const because = findReasonToReturnAtOnce(state, snapshot) ?? 'nodes.on-return is readmit';
+  return isRecoveryOver(state, snapshot, plan)
+    ? { kind: 'power-on', text: `is switched on, because ${because}` }
+    : { kind: 'wait', text: `is switched on after the failovers, because ${because}` };
+}
+
+/** Describes the attempt to switch the node on since its fencing, if there was one. No attempt is repeated. */
+function describeAttempt(state: ClusterNode, snapshot: NodesSnapshot): PowerOnDecision | undefined {
+  const failed = { kind: 'failed', text: 'could not be switched on by its fence device' } as const;
+
+  const attempt = findPowerOnSinceFencing(state);
+  if (attempt === undefined) {
+    const beganMs = findPowerOnBegunMs(state, snapshot);
+    return beganMs !== undefined && Math.abs(snapshot.nowMs - beganMs) >= REQUEST_WINDOW_MS
+      ? failed
+      : undefined;
+  }
+
+  if (attempt.status === 'failed') return failed;
+  if (attempt.completedMs === undefined) return { kind: 'booting', text: 'is being switched on' };
+
+  const text = `was switched on at ${formatTime(attempt.completedMs)}`;
+  return Math.abs(snapshot.nowMs - attempt.completedMs) < BOOT_GRACE_MS
+    ? { kind: 'booting', text }
+    : { kind: 'failed', text: `${text}, but has not come back` };
+}
+
+/** Returns when ganeti-ha began to switch the node on, if it has done so since the node's last fencing. */
+export function findPowerOnBegunMs(
+  { node, fencings }: ClusterNode,
+  { returns }: NodesSnapshot,
+): number | undefined {
+  const fencedMs = findLastSuccessMs(fencings) ?? 0;
+  return returns?.powerOns.find((record) => record.node === node && record.atMs > fencedMs)?.atMs;
+}
+
+/**
+ * Returns when ganeti-ha last tried to switch the node on in an earlier outage. A failed attempt counts,
+ * because it may have worked. The fencing history is read too, since the CIB on a full disk lacks new records.
+ * Scenario: `a-new-master-does-not-switch-a-node-on-twice-in-a-day`.
+ */
+function findEarlierPowerOnMs(state: ClusterNode, snapshot: NodesSnapshot): number | undefined {
+  const recordedMs = snapshot.returns?.powerOns.find(({ node }) => node === state.node)?.atMs;
+  const isOfThisOutage = findPowerOnBegunMs(state, snapshot) !== undefined;
+  const inHistory = findLastFencing(state.powerOns?.filter(isAutomaticPowerOn) ?? []);
+
+  const times = [isOfThisOutage ? undefined : recordedMs, inHistory?.completedMs].filter(
+    (ms) => ms !== undefined,
+  );
+  return times.length === 0 ? undefined : Math.max(...times);
+}
+
+/** Returns what forbids the automatic power-on in the node's own history. */
+function findReasonToStayOff(state: ClusterNode, snapshot: NodesSnapshot): string | undefined {
+  const entry = snapshot.ganeti?.nodes.find(({ name }) => name === state.node);
+  if (findUnfixedFaults(entry?.tags).length > 0) return 'it has reported a fault';
+
+  const claim = findAdministratorClaim(state, snapshot);
+  if (claim !== undefined) return claim.why;
+
+  const causes = [determineOutageCause(state.fencings), entry && findOfflineCause(entry, snapshot)];
+  const isResting = isInMaintenance(entry?.tags) || state.pacemaker?.maintenance || state.pacemaker?.standby;
+  if (causes.includes('down') || isResting) return 'it may be off on purpose';
+
+  const lastMs = findEarlierPowerOnMs(state, snapshot);
+  if (lastMs === undefined || snapshot.nowMs - lastMs >= MIN_RETURN_INTERVAL_MS) return undefined;
+  return `that is tried once a day, and was tried at ${formatTime(lastMs)}`;
+}
+
+/** Returns what forbids the automatic power-on in the state of the cluster. */
+function findClusterObstacle({ permissionContext, states, input }: NodePassPlan): string | undefined {
+  const refusal = predictPermissionRefusal(permissionContext, 'power-on');
+  if (refusal !== undefined) return refusal.text;
+
+  // Offline members count too, because they may still vote for the master that they knew.
+  const outside = states.filter(
+    (other) => other.state !== 'member' || input.offlineInGaneti.includes(other.node),
+  );
+  return hasEnoughNodesForMasterVote(states.length, outside.length)
+    ? 'the nodes out of service are a majority, and could elect a second master'
+    : undefined;
+}
+
+/**
+ * Whether everything that relies on the node being off has ended. A node that booted earlier would block the
+ * failover of its remaining instances, or be hit by a late job that powers it off.
+ * Scenario: `a-fenced-node-is-switched-on-only-after-the-failovers`.
+ */
+function isRecoveryOver(state: ClusterNode, snapshot: NodesSnapshot, plan: NodePassPlan): boolean {
+  const { returns, settings, entries, nowMs, ganeti } = snapshot;
+  const isFencing =
+    state.fencings.some(({ status }) => status === 'pending') ||
+    plan.states.some((other) => hasNodeStateReason(other, 'fencing-under-way'));
+  if (isFencing) return false;
+
+  const sinceFencingMs = Math.abs(nowMs - (findLastSuccessMs(state.fencings) ?? nowMs));
+  if (returns?.needsMaster && snapshot.ssconf.masterCandidates.includes(state.node)) {
+    return isPoweredOffByFencing(state) && sinceFencingMs >= MASTER_FAILOVER_MS;
+  }
+
+  const isMarkingOffline = plan.offline.some(
+    (decision) => decision.kind === 'offline' || decision.rule === 'job-pending',
+  );
+  const isPowerOffDue =
+    settings.usePoweroff &&
+    findMarkOfflineJobsWithoutPowerOff(entries, nowMs).some(({ node }) => node === state.node);
+  if (isMarkingOffline || isPowerOffDue || hasUnfinishedJob(state.node, snapshot)) return false;
+
+  // An online node without proof of fencing is about to be fenced again, so that its instances can fail over.
+  const entry = ganeti?.nodes.find(({ name }) => name === state.node);
+  const isSettled = entry?.offline
+    ? findOfflineCause(entry, snapshot) !== undefined
+    : isPoweredOffByFencing(state);
+  return isSettled && haveFailoversEnded(snapshot);
+}

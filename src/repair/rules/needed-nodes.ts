@@ -1,0 +1,100 @@
+// Finds the failed nodes without which a guest stays down, so that the node agent can bring them back.
+
+import { isGuestAbsent } from '../../instances/rules/health.ts';
+import type { NeededNodes } from '../../state/repair-state.ts';
+import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairPlan } from '../facts.ts';
+import { getStorageKind } from './diagnose.ts';
+import { isStartOrFailover } from './jobs.ts';
+import { findRepairObstacle } from './problems.ts';
+
+/**
+ * Returns the nodes out of service that could bring back a guest which no repair is about to start.
+ *
+ * @param offline The nodes that were offline in Ganeti when the plan was made.
+ */
+export function findNeededNodes(
+  { instances }: RepairPlan,
+  nodes: RepairFacts['nodes'],
+  offline: readonly string[],
+): NeededNodes {
+  const failed = [...nodes.values()].filter(({ name, isFenced }) => isFenced || offline.includes(name));
+  const failedNames = failed.map(({ name }) => name);
+  const absent = instances.filter(
+    ({ subject }) => subject.adminState === 'up' && isGuestAbsent(subject.observed.state),
+  );
+
+  // The plan lists the most important instance first, and that one is named in messages.
+  const instanceByNode = new Map<string, string>();
+  for (const plan of absent.filter((other) => !isBeingRecovered(other))) {
+    for (const node of listHelpfulNodes(plan, nodes, failedNames)) {
+      if (failedNames.includes(node) && !instanceByNode.has(node)) instanceByNode.set(node, plan.instance);
+    }
+  }
+
+  return {
+    offline,
+    isRecovering: absent.some(isBeingRecovered),
+    nodes: [...instanceByNode].map(([node, instance]) => ({ node, instance })),
+  };
+}
+
+/** Whether a start or failover of the guest is under way, or only waits for its turn. */
+function isBeingRecovered(plan: InstanceRepairPlan): boolean {
+  const { state, diagnosis, action } = plan;
+  if (state !== 'pending' && state !== 'needs-repair') return false;
+  if (diagnosis.kind !== 'broken') return findRepairObstacle(plan) === 'busy';
+  if (!isStartOrFailover(diagnosis.step)) return false;
+
+  return action.kind !== 'wait' || !['no-resources', 'retry-later', 'other-job'].includes(action.wait);
+}
+
+/** Returns the nodes whose return to service might let this absent guest run. */
+function listHelpfulNodes(
+  plan: InstanceRepairPlan,
+  nodes: RepairFacts['nodes'],
+  failed: readonly string[],
+): readonly string[] {
+  const { primary, secondary, observed } = plan.subject;
+  const ownNodes = secondary === undefined ? [primary] : [primary, secondary];
+  const obstacle = findRepairObstacle(plan);
+
+  const lacksTarget = obstacle === 'no-resources' || plan.state === 'failed';
+  if (lacksTarget && getStorageKind(plan.subject) === 'shared') {
+    return failed.filter((node) => nodes.get(node)?.group === nodes.get(primary)?.group);
+  }
+
+  const waitsForSecondary = observed.state.kind === 'down' && obstacle === 'node-unknown';
+  const lacksGoodCopy = obstacle === 'old-copy' || obstacle === 'bad-copy';
+  return failed.includes(primary) || lacksTarget || waitsForSecondary || lacksGoodCopy ? ownNodes : [];
+}
+
+/**
+ * Returns the guests without a repair policy that are down on a node which has just returned to service.
+ * ganeti-watcher would start them too, but up to five minutes later.
+ */
+export function listGuestsToStartAfterReturn(
+  { instances }: RepairPlan,
+  nodes: RepairFacts['nodes'],
+): readonly string[] {
+  return instances
+    .filter(({ diagnosis }) => diagnosis.kind === 'broken' && diagnosis.step === 'start')
+    .filter(({ state, subject }) => state === 'not-allowed' && nodes.get(subject.primary)?.hasJustReturned)
+    .map(({ instance }) => instance);
+}
+
+/** The longest wait of a reinstallation for the other failovers, the power-on and the boot of a node. */
+const RETURN_WAIT_MS = 30 * 60_000;
+
+/**
+ * Returns how long after the beginning of its repair an instance may be reinstalled. Its data is not given up
+ * while ganeti-ha is bringing back a node that has it, unless an administrator has asked for the repair.
+ * Scenario: `no-instance-is-reinstalled-while-its-node-is-switched-on`.
+ */
+export function chooseReinstallDelayMs({
+  instance: { primary, secondary = primary },
+  nodes,
+  reinstallDelayMs = 0,
+}: Pick<RepairFacts, 'nodes' | 'reinstallDelayMs'> & { readonly instance: RepairInstance }): number {
+  const isDataExpectedBack = [primary, secondary].some((node) => nodes.get(node)?.isExpectedBack);
+  return isDataExpectedBack && reinstallDelayMs > 0 ? RETURN_WAIT_MS : reinstallDelayMs;
+}
