@@ -24,7 +24,7 @@ const HEAVY =
   watchdog repair drbd-fencing offline-member reboots gate guest-crashes drbd-suspension migrations
   observe-only drbd-setup upgrades maintenance file-server shunning failure-reporting configuration-drift
   volume-groups ipv6 unfenced uneven-nodes unprivileged-attacks no-majority drbd-planned replaced-master
-  wrong-fence-devices drbd-policy`.split(/\s+/);
+  wrong-fence-devices drbd-policy rack-switch`.split(/\s+/);
 
 const LOG_FILE = 'build/drills.log';
 const TIMES_FILE = 'build/drill-times.tsv';

@@ -78,16 +78,10 @@ export const RECORDS: TagGroup = {
       'A repair discarded data, and the old volumes may hold the only copy of it. Remove the tag when you no longer need them.',
     ),
     ours(
-      'ocf:node-offline:offlined:SERIAL',
-      NODE,
-      AGENTS,
-      'This node was marked offline by ganeti-ha rather than by an administrator.',
-    ),
-    ours(
       'ocf:node-offline:readmitted:TIME',
       NODE,
       AGENTS,
-      'ganeti-ha readmitted this node at this time, and will not readmit it automatically again for a day.',
+      'ganeti-ha readmitted this node at this time. For a day, `nodes.readmit-after` does not readmit it again.',
     ),
     ours(
       'maintd:event:ID:ACTION:TIME',

@@ -91,8 +91,7 @@ export function describeNodeReturn(
 ): Pick<RepairNode, 'isExpectedBack' | 'hasJustReturned'> {
   if (state === undefined) return {};
 
-  const isRecent = (atMs: number | undefined): boolean =>
-    atMs !== undefined && Math.abs(nowMs - atMs) < BOOT_GRACE_MS;
+  const isRecent = (atMs = 0): boolean => Math.abs(nowMs - atMs) < BOOT_GRACE_MS;
   const powerOn = findPowerOnSinceFencing(state);
   const wasJustSwitchedOn = powerOn?.status === 'success' && isRecent(powerOn.completedMs);
 

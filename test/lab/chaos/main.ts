@@ -8,6 +8,7 @@ import { makePackage } from '../../../packaging/deb/package.ts';
 import { errorMessageOf } from '../../../src/env/format.ts';
 import { configureBySetup } from '../configure.ts';
 import { waitUntilHealthy } from '../drills/drill-lab.ts';
+import { markNow } from '../drills/invariants.ts';
 import { watchStorage, watchUplinks } from '../drills/node-faults.ts';
 import {
   addGuests,
@@ -25,6 +26,7 @@ import { labPaths } from '../paths.ts';
 import { Administrator } from './administrator.ts';
 import { slowBackups } from './chores.ts';
 import type { Chaos } from './context.ts';
+import { describeAutomaticReturns, enablePowerOnOfAllNodes, forgetPowerOns } from './power-on.ts';
 import { runQuietRound, runRound } from './round.ts';
 import { listChores, listRounds } from './schedule.ts';
 
@@ -63,6 +65,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const lab = await openLab({ hosts: 3, realGuests: true, blockStorage, dir, tied: true });
   try {
     await configureBySetup(lab);
+    await enablePowerOnOfAllNodes(lab);
     await slowMigrations(lab);
     await slowBackups(lab);
     await addGuests(lab, blockStorage ? GUESTS : GUESTS.map(({ name, host }) => ({ name, host })));
@@ -89,6 +92,7 @@ async function runRounds(chaos: Chaos, { minutes, seed, hasFaults }: Plan): Prom
   while (performance.now() < untilMs) {
     if (hasFaults) {
       await runRound(chaos, rounds.next().value, chores);
+      await forgetPowerOns(chaos.lab);
     } else {
       await runQuietRound(admin, chores.next().value);
     }
@@ -111,6 +115,7 @@ async function runAndReport(lab: Lab, plan: Plan): Promise<number> {
     lines.push(`${((performance.now() - beganMs) / 1000).toFixed(0).padStart(5)} s  ${line}`);
     console.log(lines.at(-1));
   };
+  const mark = markNow(lab);
   const events: string[] = [];
   const client = listenToGuests(lab);
   const guests = GUESTS.map(({ name }) => name);
@@ -132,6 +137,7 @@ async function runAndReport(lab: Lab, plan: Plan): Promise<number> {
       console.log(`${String(same.length).padStart(4)}  ${kind}`);
     }
     console.log(`${String(events.length).padStart(4)}  in all, with the seed ${seed}`);
+    console.log(describeAutomaticReturns(lab, mark));
     console.log(`longest absence: ${Math.max(0, ...absences.map(({ seconds }) => seconds)).toFixed(1)} s`);
     console.log(formatVerdict(verdict).split('\n').at(-1));
     client.close();

@@ -26,8 +26,12 @@ import { Administrator } from './administrator.ts';
 import { doChore } from './chores.ts';
 import type { Chaos } from './context.ts';
 import { listHarm } from './harm.ts';
+import { isAutomaticReturnAnnounced } from './power-on.ts';
 import { acknowledgeIncidents, causeReportedFault, endReportedFaults } from './reported-faults.ts';
 import { type Chore, choose, type Fault, type Round } from './schedule.ts';
+
+/** How long after the faults the administrator leaves a node to ganeti-ha, if status says that it will return. */
+const AUTOMATIC_RETURN_MS = 150_000;
 
 /** A round without faults. Throws if a node or a guest has come to harm. */
 export async function runQuietRound(admin: Administrator, chore: Chore): Promise<void> {
@@ -66,11 +70,13 @@ export async function runRound(chaos: Chaos, round: Round, chores: Iterator<Chor
   frozen.clear();
   await Promise.all([ended, life]);
   await admin.startAgain('ganeti', await lab.hostsOn());
+  const patientUntilMs = performance.now() + AUTOMATIC_RETURN_MS;
   const takeNextStep = async (): Promise<true | NotYet> => {
     await admin.startAgain('cluster', await listHostsWithoutPacemaker(lab));
-    return await bringNodesIntoService(chaos);
+    const isReturning = performance.now() < patientUntilMs && (await isAutomaticReturnAnnounced(lab));
+    return isReturning ? new NotYet('ganeti-ha brings a node back') : await bringNodesIntoService(chaos);
   };
-  await lab.waitFor('all nodes in service', takeNextStep, 420_000, 2_000);
+  await lab.waitFor('all nodes in service', takeNextStep, AUTOMATIC_RETURN_MS + 420_000, 2_000);
   await waitUntilHealthy(lab, 180_000);
   for (const guest of admin.stoppedGuests) {
     const start = async () => admin.attempt(await masterOf(lab), `gnt-instance startup ${guest}`);
@@ -302,8 +308,8 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
   for (const host of lab.hosts.filter((name) => !hostsOn.includes(name))) {
     report(`${host} is switched on`);
     await lab.boot(host);
-    await allowStarts(lab, host);
   }
+  await Promise.allSettled(lab.hosts.map((host) => allowStarts(lab, host)));
   const members = await lab.membersOnline();
   const master = await lab.ganetiMaster();
   if (master === undefined || members.length < lab.hosts.length) {

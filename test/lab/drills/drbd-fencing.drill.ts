@@ -45,6 +45,7 @@ drill(
 
 drill('a primary that has written alone during a pause is not failed over', async (scene) => {
   const { lab, primary } = scene;
+  await runOnMaster(lab, 'gnt-ha', 'setup', '--yes', '--set', 'nodes.on-return=offline');
   await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '2h', '--reason', 'a new switch');
   await cutCorosync(lab, primary);
   await cutMirrors(lab, primary);

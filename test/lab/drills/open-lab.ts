@@ -52,7 +52,11 @@ export async function openOwnLab(
   if (snapshot !== undefined) await runCommand(['cp', '--archive', `${snapshot}/.`, dir]);
 
   try {
-    return await openLab({ watcher: options.realGuests ?? false, ...options, hosts, dir, tied: true });
+    const lab = await openLab({ watcher: options.realGuests ?? false, ...options, hosts, dir, tied: true });
+
+    // As in the simulator, a killed host stays off until the drill boots it, even if a guest needs it.
+    await lab.setBmcState({ keepsKilledHostsOff: true });
+    return lab;
   } catch (error) {
     await closeLab(old);
     throw error;

@@ -95,6 +95,9 @@ export class Bmc {
     if (action === 'status') return this.#power.hasPower(host) ? 'on' : 'off';
     if (action !== 'off' && action !== 'on' && action !== 'reboot') return `error unknown action ${action}`;
 
+    const isBroken = this.state.keepsKilledHostsOff === true && this.#power.killed.has(host);
+    if (action === 'on' && isBroken) return 'error this host is broken';
+
     this.#power.note(host, 'bmc-asked', action);
     if (this.state.delaySeconds > 0) await sleep(this.state.delaySeconds * 1000);
     if (this.state.fail) {

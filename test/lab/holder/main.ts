@@ -31,6 +31,7 @@ async function perform(request: HolderRequest): Promise<boolean> {
     case 'boot':
       return await power.boot(request.host);
     case 'kill':
+      power.killed.add(request.host);
       return await power.kill(request.host);
     case 'cut':
       return await power.changeLink(request.host, request.carrier ? 'no-carrier' : 'cut');

@@ -9,6 +9,8 @@ export interface BmcState {
   readonly dead: readonly string[];
   /** The hosts whose BMC reports "off" over IPMI, whatever their power is. */
   readonly saysOff: readonly string[];
+  /** Whether a killed host stands for broken hardware, which its BMC cannot switch on again. */
+  readonly keepsKilledHostsOff?: boolean;
 }
 
 export type HolderRequest =

@@ -342,3 +342,38 @@ it('a confirmation after a power cycle is remembered as a power cycle, and any o
   assert.deepEqual(actionOf('stonith_admin.77.ganeti-ha-powercycle'), ['power cycle']);
   assert.deepEqual(actionOf('stonith_admin.77.ganeti-ha-recover'), ['off']);
 });
+
+/** Returns attempts to switch on a node that is online in Ganeti. One without a time has not ended. */
+function switchedOn(target: string, ...seconds: readonly (number | undefined)[]): Partial<FencingSnapshot> {
+  const onlinePowerOns = seconds.map((second) => ({
+    id: `on|${second}`,
+    target,
+    action: 'on',
+    status: second === undefined ? 'pending' : 'failed',
+    ...(second !== undefined && { completedMs: T0 + second * 1000 }),
+  }));
+  return { onlinePowerOns };
+}
+
+const BEING_SWITCHED_ON: Seen = [40, 13, 'offline', [18], switchedOn('x', undefined)];
+
+table('the power-on of an online node ends the proof', 'not-observed', [
+  ['as soon as it begins, and for good', MEMBER, FENCED, BEING_SWITCHED_ON, [60, 13, 'offline', [18]]],
+  [
+    'even if it fails, and is seen together with the fencing',
+    MEMBER,
+    [20, 13, 'offline', [18], switchedOn('x', 5, 19)],
+  ],
+]);
+
+table('a power-on leaves the proof', 'proof', [
+  ['of another node', MEMBER, FENCED, [40, 13, 'offline', [18], switchedOn('y', 30)]],
+  ['of a later fencing', MEMBER, [20, 13, 'offline', [18], switchedOn('x', 5)]],
+  [
+    'of a later fencing, even if it never ends',
+    MEMBER,
+    FENCED,
+    BEING_SWITCHED_ON,
+    [60, 13, 'offline', [18, 58], switchedOn('x', undefined)],
+  ],
+]);

@@ -1,0 +1,145 @@
+// When a fenced node is switched on without an administrator, and what is recorded about its offline flag.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
+import { planNodePass } from '../../../../src/nodes/rules/plan.ts';
+import { decidePowerOn } from '../../../../src/nodes/rules/power-on.ts';
+import { MIN_RETURN_INTERVAL_MS as DAY, determineOfflineCause } from '../../../../src/nodes/rules/returns.ts';
+import {
+  NOW,
+  type SnapshotChanges,
+  type StateText,
+  snapshotOf,
+  stateOf,
+} from '../../cluster/rules/small-snapshot.ts';
+import { fenceEventOf, returnFactsOf } from './return-facts.ts';
+
+const HOUR = 3_600_000;
+const LOST = fenceEventOf('pacemaker', HOUR);
+const PAUSE = { id: 'x', who: 'root@a', why: 'upgrade', untilMs: undefined };
+
+type Changes = SnapshotChanges &
+  Partial<Pick<ClusterNode, 'fencings' | 'powerOns'>> & { readonly third?: StateText };
+
+function needed(changes: Parameters<typeof returnFactsOf>[0] = {}) {
+  return { returns: returnFactsOf({ isNeeded: true, ...changes }) };
+}
+
+function recorded(ageMs: number): Changes {
+  return { returns: { ...needed().returns, powerOns: [{ node: 'b', atMs: NOW - ageMs }] } };
+}
+
+function decide({ fencings = [LOST], powerOns = [], third = 'member online', ...changes }: Changes) {
+  const base = snapshotOf({ node: { offline: true }, ...needed(), ...changes });
+  const state = { ...stateOf('b', changes.state ?? 'fenced fencing-proven'), fencings, powerOns };
+  const states = [stateOf('a', 'member online'), state, stateOf('c', third)];
+
+  const snapshot = { ...base, cluster: { ...base.cluster, states } };
+  return decidePowerOn(state, snapshot, planNodePass(snapshot))?.kind;
+}
+
+function table(
+  title: string,
+  kind: ReturnType<typeof decide>,
+  cases: Readonly<Record<string, Changes>>,
+): void {
+  describe(title, () => {
+    for (const [name, changes] of Object.entries(cases)) it(name, () => assert.equal(decide(changes), kind));
+  });
+}
+
+table('a fenced node is switched on', 'power-on', {
+  'if a guest needs it': {},
+  'with on-return readmit, although nothing needs it': {
+    returns: returnFactsOf(),
+    set: { onReturn: 'readmit' },
+  },
+  'a day after its last power-on': recorded(DAY),
+  'if the last master died before its request': recorded(60_000),
+  'after a second fencing that only renewed the proof': { fencings: [fenceEventOf('missing', 0), LOST] },
+  'although an administrator fenced it in an earlier outage': {
+    fencings: [LOST, fenceEventOf('person', 2 * HOUR)],
+  },
+});
+
+table('no power-on is considered', undefined, {
+  'if nothing needs the node': { returns: returnFactsOf() },
+  'with on-return offline': { set: { onReturn: 'offline' } },
+  'for a node that was shut down': { state: 'left clean-stop' },
+});
+
+table('the power-on waits', 'wait', {
+  'for the other failovers': needed({ isRecovering: true }),
+  'for a repair pass that has seen the node offline': needed({ offline: [] }),
+  'until the node is marked offline': { node: {}, ...needed({ offline: [] }) },
+  'for a job that changes the node': { jobs: ['OOB_COMMAND(b)'] },
+  'until it is known who marked the node offline': needed({ serial: 6 }),
+  'for another fencing of the node': { fencings: [fenceEventOf('missing', 0, 'pending'), LOST] },
+});
+
+table('the node stays off', 'blocked', {
+  'after gnt-ha fence, even if Pacemaker fenced it too': {
+    fencings: [LOST, fenceEventOf('person', HOUR + 5_000)],
+  },
+  'after a gnt-ha fence that only the record remembers': needed({ cause: 'fenced-by-hand' }),
+  'after a shutdown that only the record remembers': needed({ cause: 'down' }),
+  'after a fencing for a fault': { fencings: [fenceEventOf('fault', HOUR)] },
+  'if it has reported a fault': {
+    node: { offline: true, tags: ['maintd:repairready:00000000-0000-4000-8000-000000000001'] },
+  },
+  'after gnt-ha recover': { fencings: [fenceEventOf('recover', HOUR)] },
+  'if an administrator marked it offline': needed({ cause: 'not-ours' }),
+  'during a pause': { overrides: { kind: 'ok', value: { pauses: [PAUSE], liftedLimits: [] } } },
+  'during its maintenance': { node: { offline: true, tags: ['ocf:maintenance:on'] } },
+  'in maintenance mode': { maintenanceMode: true },
+  'without quorum': { quorum: false },
+  'within a day of its last power-on': recorded(DAY - 1),
+  'within a day of an attempt that seemed to fail': {
+    powerOns: [fenceEventOf('return', 2 * HOUR, 'failed')],
+  },
+  'if the absent nodes could elect a master': { third: 'left clean-stop' },
+});
+
+table('a power-on is reported as failed', 'failed', {
+  'if the device has failed': { powerOns: [fenceEventOf('return', 0, 'failed')] },
+  'if the node has not joined after ten minutes': { powerOns: [fenceEventOf('return', 600_000)] },
+  'if no request has reached Pacemaker for three minutes': recorded(180_000),
+});
+
+describe('the cause of an offline flag', () => {
+  const job = {
+    id: 4,
+    node: 'b',
+    source: 'ocf:ganeti:ganeti-node',
+    autoPromote: false,
+    receivedMs: NOW - HOUR,
+    endedMs: NOW - HOUR,
+  };
+
+  function determine({ jobs = [job], changedMs = NOW - HOUR, fencings = [LOST], recordedJob = 1 }) {
+    const entry = snapshotOf({ node: { changedMs } }).ganeti?.nodes[1] ?? assert.fail();
+    const state = { ...stateOf('b', 'fenced fencing-proven'), fencings };
+    return determineOfflineCause(entry, state, jobs, {
+      node: 'b',
+      cause: 'lost',
+      serial: 1,
+      job: recordedJob,
+    }).cause;
+  }
+
+  it('is the loss of the node only if the last job is ours', () => {
+    assert.equal(determine({}), 'lost');
+    assert.equal(determine({ jobs: [] }), 'not-ours');
+    assert.equal(determine({ jobs: [job, { ...job, id: 5, source: 'gnt:client:gnt-node' }] }), 'not-ours');
+  });
+
+  it('no longer counts after a later change of the node', () => {
+    assert.equal(determine({ changedMs: NOW }), 'changed-since');
+    assert.equal(determine({ recordedJob: 4 }), 'changed-since');
+  });
+
+  it('is not taken from the fencing after a cold start', () => {
+    assert.equal(determine({ fencings: [fenceEventOf('pacemaker', 0)] }), 'down');
+  });
+});

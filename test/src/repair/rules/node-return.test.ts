@@ -1,0 +1,51 @@
+// Whether the repairs expect a failed node back, or take it for one that has just returned.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import type { ConfiguredNode } from '../../../../src/ganeti/instances.ts';
+import { formatReadmittedTag } from '../../../../src/ganeti/node-roles.ts';
+import type { FenceEvent } from '../../../../src/pacemaker/crm-mon.ts';
+import { describeNodeReturn } from '../../../../src/repair/rules/node-state.ts';
+import { NOW, stateOf } from '../../cluster/rules/small-snapshot.ts';
+import { fenceEventOf } from '../../nodes/rules/return-facts.ts';
+
+function describeReturn({
+  fencedBy = 'pacemaker',
+  powerOns = [] as FenceEvent[],
+  tags = [] as readonly string[],
+  setting = 'needed',
+}) {
+  const state = {
+    ...stateOf('b', 'fenced fencing-proven'),
+    fencings: [fenceEventOf(fencedBy, 3_600_000)],
+    powerOns,
+  };
+  return describeNodeReturn(
+    { tags } as ConfiguredNode,
+    state,
+    [`ocf:node-offline:on-return:${setting}`],
+    NOW,
+  );
+}
+
+it('a fenced node is expected back only if ganeti-ha may switch it on', () => {
+  assert.deepEqual(describeReturn({}), { isExpectedBack: true });
+  assert.deepEqual(describeReturn({ setting: 'offline' }), {});
+  assert.deepEqual(describeReturn({ fencedBy: 'person' }), {});
+  assert.deepEqual(describeNodeReturn({} as ConfiguredNode, undefined, [], NOW), {});
+});
+
+it('a successful power-on counts for ten minutes, and a failed one not at all', () => {
+  assert.deepEqual(describeReturn({ powerOns: [fenceEventOf('return', 599_999)] }), {
+    isExpectedBack: true,
+    hasJustReturned: true,
+  });
+  assert.deepEqual(describeReturn({ powerOns: [fenceEventOf('return', 600_000)] }), {});
+  assert.deepEqual(describeReturn({ powerOns: [fenceEventOf('return', 0, 'failed')] }), {});
+});
+
+it('a node that an administrator has just readmitted counts as returned', () => {
+  assert.deepEqual(describeReturn({ fencedBy: 'person', tags: [formatReadmittedTag(NOW)] }), {
+    hasJustReturned: true,
+  });
+});
