@@ -155,6 +155,7 @@ export function stageContents(
     [SCHEMA_FILE, jsonSchema()],
     ['etc/cron.d/ganeti-ha-notify', source('cron')],
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],
+    ['etc/needrestart/conf.d/ganeti-ha.conf', source('needrestart.conf')],
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],
     ...[...ENABLED_UNITS, ...OTHER_UNITS].map((unit) => [`${UNITS}/${unit}`, source(unit)] as const),
     ...DROP_INS.map(

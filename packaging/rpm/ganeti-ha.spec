@@ -42,7 +42,7 @@ mkdir -p %{buildroot}
 cp -a %{_topdir}/stage/. %{buildroot}
 cd %{buildroot}
 chmod -R u=rwX,go=rX .
-rm -r usr/share/lintian
+rm -r usr/share/lintian etc/needrestart
 mv usr/share/zsh/vendor-completions usr/share/zsh/site-functions
 # Debian wants these links absolute, and rpmlint relative.
 for link in etc/ganeti/hooks/*/*; do ln -sf "../../../..$(readlink "$link")" "$link"; done

@@ -16,6 +16,7 @@ import { filesOf } from '../runner/files.ts';
 const PROJECT = join(import.meta.dirname, '../..');
 const DIAGNOSE = './usr/share/ganeti-ha/node-diagnose-commands/';
 const CRON = '/etc/cron.d/ganeti-ha-notify';
+const NEEDRESTART = '/etc/needrestart/conf.d/ganeti-ha.conf';
 const LOGROTATE = '/etc/logrotate.d/ganeti-ha';
 const SHIPPED = '/usr/share/ganeti-ha/hooks';
 
@@ -66,6 +67,7 @@ describe('the Debian package', () => {
       `.${CRON}`,
       ...hooks.map((hook) => `./etc/ganeti/hooks/${hook} -> ${SHIPPED}/${hook}`),
       `.${LOGROTATE}`,
+      `.${NEEDRESTART}`,
       './usr/lib/ganeti-ha/ganeti-ha',
       './usr/lib/ganeti-ha/ganeti-shun -> ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-master -> ../../../ganeti-ha/ganeti-ha',
@@ -157,9 +159,9 @@ describe('the Debian package', () => {
     }
   });
 
-  it('treats only the files for cron and logrotate as configuration, and no hook', () => {
+  it('treats only the files for cron, logrotate and needrestart as configuration, and no hook', () => {
     const conffiles = execFileSync('dpkg-deb', ['--info', deb, 'conffiles'], { encoding: 'utf8' });
-    assert.deepEqual(conffiles.trim().split('\n'), [CRON, LOGROTATE]);
+    assert.deepEqual(conffiles.trim().split('\n'), [CRON, LOGROTATE, NEEDRESTART]);
   });
 
   it('depends on the programs that the agents call and on the libraries of the binary', () => {
