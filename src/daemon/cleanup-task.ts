@@ -94,7 +94,7 @@ export class PacemakerCleanupTask implements PeriodicTask {
     for (const id of restartedDevices) {
       env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
     }
-    await retestBannedFenceDevices(env);
+    await retestBannedFenceDevices(env, placement.brokenDevices);
     return true;
   }
 

@@ -7,7 +7,8 @@ import {
   readFenceDeviceBans,
 } from '../pacemaker/fence-device-bans.ts';
 import { deleteFenceDeviceBan, storeFenceDeviceBan } from '../permissions/records.ts';
-import { queryConfiguredDeviceStatus, readLocalFencingSetup, STATUS_TIMEOUT_MS } from './power-status.ts';
+import { queryDeviceWithBackoff } from './backoff.ts';
+import { readLocalFencingSetup } from './power-status.ts';
 
 /**
  * Bans a faulty fence device, and returns whether that worked. If the ban cannot be stored, the next cluster
@@ -36,8 +37,10 @@ export async function liftFenceDeviceBan(env: Env, record: FenceDeviceBan): Prom
  * `gnt-ha check` retests only the devices of cluster members. It would miss a BMC that is repaired after its
  * node has dropped out of the cluster.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
+ *
+ * @param stopped The IDs of the devices that Pacemaker has stopped.
  */
-export async function retestBannedFenceDevices(env: Env): Promise<boolean> {
+export async function retestBannedFenceDevices(env: Env, stopped: readonly string[] = []): Promise<boolean> {
   const records = readFenceDeviceBans(env).filter(({ fault }) => fault === 'says-off');
   if (records.length === 0) return false;
 
@@ -46,7 +49,7 @@ export async function retestBannedFenceDevices(env: Env): Promise<boolean> {
     const device = devices.find(({ id }) => id === record.device);
     if (device === undefined) return false;
 
-    const trial = await queryConfiguredDeviceStatus(env, device, record.node, STATUS_TIMEOUT_MS);
+    const trial = await queryDeviceWithBackoff(env, device, record.node, stopped);
     if (trial.kind !== 'on') return false;
 
     return await liftFenceDeviceBan(env, record);

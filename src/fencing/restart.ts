@@ -8,12 +8,10 @@ import {
   enableFenceDelayDevice,
   unbanFenceDelayDevice,
 } from '../permissions/pacemaker.ts';
+import { queryDeviceWithBackoff } from './backoff.ts';
 import { type ConfiguredDevice, isFenceDelayDevice } from './devices.ts';
-import { canReportPowerStatus, queryConfiguredDeviceStatus, readLocalFencingSetup } from './power-status.ts';
+import { canReportPowerStatus, readLocalFencingSetup } from './power-status.ts';
 import { listFenceDeviceTargetNodes } from './rules.ts';
-
-/** The timeout for a status query. A working BMC answers within seconds. */
-const TIMEOUT_MS = 10_000;
 
 /**
  * Lets Pacemaker restart the stopped fence devices that work again, by clearing their failed starts.
@@ -22,7 +20,7 @@ const TIMEOUT_MS = 10_000;
  * s.
  *
  * Each device is tested by running its fence agent. `stonith_admin --query` would report success for any
- * stopped device.
+ * stopped device. A device that keeps failing is rarely tested, so Pacemaker's own retry usually comes first.
  *
  * @returns The IDs of the devices that Pacemaker may start again.
  */
@@ -61,7 +59,7 @@ async function restartIfAnswering(
   const target = listFenceDeviceTargetNodes(device)[0] ?? failedNodes[0];
   if (target === undefined || failedNodes.length === 0 || !canReportPowerStatus(device)) return false;
 
-  const trial = await queryConfiguredDeviceStatus(env, device, target, TIMEOUT_MS);
+  const trial = await queryDeviceWithBackoff(env, device, target, [device.id]);
   if (trial.kind === 'no-answer') return false;
 
   return await clearFailedStarts(env, device.id, failedNodes);

@@ -3,6 +3,7 @@
 import { observeClusterForCli } from '../cluster/observe.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
+import { endFenceQueryBackoff } from '../fencing/backoff.ts';
 import { readNodeTagsAndInstanceUsage } from '../ganeti/guest-config.ts';
 import { describeSsconfFailure, readSsconf } from '../ganeti/ssconf.ts';
 import { queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
@@ -95,6 +96,7 @@ export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<A
   const isIdle = await awaitIdle(env, io);
   if (!isIdle) return fail(`is still busy after ${IDLE_TIMEOUT_MS / 60_000} minutes`);
 
+  endFenceQueryBackoff(env);
   const isCleared = await clearFailedResources(env, ids);
   if (!isCleared) return fail('refused, or is busy again');
 

@@ -80,7 +80,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH376: advise('Boot NODE, then run', 'gnt-ha readmit --bring-back NODE', RUN_ON_MASTER),
   GNH377: advise('To begin, run', 'gnt-ha setup --mode observe', 'the Ganeti master'),
   GNH378: advise('If this lasts, fix the other problems, then run', 'gnt-ha resume'),
-  GNH379: advise('Fix its network, address or password, and test it with', 'gnt-ha check'),
+  GNH379: advise('Fix its network, address or password. Then run', 'gnt-ha resume'),
   GNH380: advise('Run', 'gnt-ha status', RUN_ON_MASTER),
   GNH381: advise('If this lasts for two minutes, run', 'gnt-ha resume'),
   GNH382: advise('List what to fix with', 'gnt-ha check'),

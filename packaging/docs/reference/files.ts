@@ -20,6 +20,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['The prefix of the files that hold webhook URLs.', paths.WEBHOOK_FILE_PREFIX],
     ['Programs that receive notifications.', paths.NOTIFICATION_SCRIPTS_DIR],
     ['[Simulated faults](agents.md#simulated-faults).', paths.SIMULATED_FAULTS_DIR],
+    ['Keeps needrestart from restarting the cluster services.', '/etc/needrestart/conf.d/ganeti-ha.conf'],
     ['Links to the [hooks](ganeti-interfaces.md#hooks).', paths.HOOKS_DIR],
     ['The DRBD helper of an armed cluster.', paths.DRBD_HELPER_PATH, '/etc/modprobe.d/zz-ganeti-ha.conf'],
     [
@@ -120,6 +121,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.LOCAL_FENCING_HISTORY_FILE,
       paths.LAST_IDLE_NODE_PASS_FILE,
       paths.CLOCK_OFFSET_FILE,
+      paths.FENCE_QUERY_FAILURES_FILE,
       paths.NODE_HEALTHY_SINCE_FILE,
       paths.NODE_MISSING_SINCE_FILE,
     ],

@@ -138,7 +138,8 @@ function assessDevices({ plans, setup }: PlannedFacts): Finding {
 export const STOPPED_FENCE_DEVICE_CAUSE = 'stopped-device';
 
 const CHECK_DEVICE = advise(
-  'Check its network, address and password. It is restarted within a minute after it answers again',
+  'Check its network, address and password. Pacemaker retries it every ten minutes. To retry now',
+  'gnt-ha resume',
 );
 
 /** Reports a fence device that Pacemaker does not monitor. */

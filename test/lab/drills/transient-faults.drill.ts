@@ -36,6 +36,8 @@ async function loseBmc(lab: Lab): Promise<void> {
   );
   assert.ok(Number(starts.stdout) <= 2, `h1 has started fence-h2 ${starts.stdout} times`);
   await lab.setBmcState({ dead: [] });
+  // Pacemaker's own retry would take ten minutes.
+  await run(lab, 'gnt-ha resume --yes');
   const isStarted = async () => listNodesRunning(await lab.crmMon(), 'fence-h2').length === 1;
   await lab.waitFor('the start of fence-h2', isStarted, 120_000, 2_000);
   assert.doesNotMatch(

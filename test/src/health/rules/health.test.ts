@@ -153,7 +153,7 @@ describe('a fence device that Pacemaker has stopped', () => {
       assert.deepEqual(assess(stopped(options)), {
         state: 'warning',
         problems: [
-          `GNH379 Pacemaker has stopped bmc, so the fencing of ${nodes} may fail. Fix its network, address or password, and test it with: gnt-ha check`,
+          `GNH379 Pacemaker has stopped bmc, so the fencing of ${nodes} may fail. Fix its network, address or password. Then run: gnt-ha resume`,
         ],
       });
     });
