@@ -30,6 +30,7 @@ import {
   planDevicesForNewNodes,
   planFenceDeviceResources,
 } from '../setup/rules/fence-devices.ts';
+import { toPacemakerName } from '../setup/rules/remote.ts';
 import type { SetupContextWithSettings, SetupFlags } from './setup-options.ts';
 
 /**
@@ -125,7 +126,9 @@ export async function planAndTestFenceDevices(
   if (!cluster.isUnconfirmed) {
     const havePassed = await tryDevices(untested, cluster);
     if (!havePassed) {
-      return failure('The test of the fence devices failed. Check their addresses, login and options');
+      return failure(
+        'The test of the fence devices failed. Check their addresses, login and options. If failed logins have locked the account of a BMC, try again in six minutes, or use another account',
+      );
     }
   }
 
@@ -292,7 +295,7 @@ function findProblem(
   const name =
     cord === undefined ? `The fence device of ${node}` : `Plug ${options.plug} of ${options.ip} for ${node}`;
 
-  const own = facts.nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
+  const own = facts.nodes.find((other) => toPacemakerName(other) === node)?.report?.bmcAddresses ?? [];
   const foreign = findBmcMismatch(node, addresses, own);
   const key = findDeviceConfigKey(entries, facts, device);
   if (foreign !== undefined) return toConfigMistake(foreign, key);

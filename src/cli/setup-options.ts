@@ -12,7 +12,7 @@ import {
 import type { ConfigFileEdits } from '../setup/rules/config-values.ts';
 import type { DrbdHandlerSetupFacts } from '../setup/rules/drbd.ts';
 import type { SetupFacts } from '../setup/rules/facts.ts';
-import type { SetupSettings } from '../setup/settings.ts';
+import type { SetupCaller, SetupSettings } from '../setup/settings.ts';
 import type { DryRunAndYesFlags } from './shared.ts';
 
 /** The parsed options of `gnt-ha setup`. */
@@ -91,7 +91,10 @@ export function defineSetupCommand(): Command {
   const editing = command.options.map((option) => option.attributeName());
   return command
     .option('-n, --dry-run', 'show drift and every planned command, and change nothing')
-    .option('-y, --yes', 'apply the plan without asking; does not confirm proposed BMC addresses')
+    .option(
+      '-y, --yes',
+      'apply the plan without asking; does not confirm proposed BMC addresses, or re-arm a cluster',
+    )
     .addOption(
       new Option('--undo', 'remove ganeti-ha from Pacemaker; instances keep running').conflicts(editing),
     )
@@ -118,6 +121,12 @@ function addBmcs(list: string, before: ConfigFileEdits = {}): ConfigFileEdits {
       ? `${toFenceDeviceConfigKey(0, 'network')}=${item}`
       : toFenceDeviceConfigKey(0, 'nodes', item);
   return list.split(',').reduce((edits, item) => addSetting(toSetting(item), edits), before);
+}
+
+/** Returns who runs setup. A dry run counts as a script, because it must predict what `--yes` does. */
+export function identifySetupCaller({ nodesOnly, yes, dryRun }: SetupFlags): SetupCaller {
+  if (nodesOnly) return 'hook';
+  return yes || dryRun ? 'script' : 'person';
 }
 
 /** Returns the changes that the options make to the configuration file. */

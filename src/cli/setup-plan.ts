@@ -33,11 +33,11 @@ import { planObserveOrArmedModeSwitch } from '../setup/rules/mode.ts';
 import { planNodeNameAttributes } from '../setup/rules/names.ts';
 import { mayTearDownCluster } from '../setup/rules/plan.ts';
 import { planNotificationReceivers } from '../setup/rules/receivers.ts';
-import { listOnlineNodes } from '../setup/rules/remote.ts';
+import { findMasterHostReport, listOnlineNodes, listQuorumWarningsForGroups } from '../setup/rules/remote.ts';
 import { addNewPropertyNamesToSteps, addNewPropertyNamesToXml } from '../setup/rules/renamed-properties.ts';
 import { planFileDistribution } from '../setup/rules/shared-files.ts';
 import { planClusterTagChanges } from '../setup/rules/tags.ts';
-import { formatWatchdogWarning } from '../setup/rules/watchdog.ts';
+import { formatWatchdogWarning, hasQuorumDevice } from '../setup/rules/watchdog.ts';
 import { listNotificationTargets } from '../setup/settings.ts';
 import type { SetupRunWithMembershipPlan, TestedFenceDevices } from './setup-fencing.ts';
 import type { SetupPlan } from './setup-run.ts';
@@ -107,6 +107,7 @@ async function planAll(cluster: SetupRunWithMembershipPlan, tried: TestedFenceDe
     ...afterStart,
   ];
   printNotes(cluster, levels.foreign);
+  printWarnings(cluster);
 
   // Each notification script is named after a hash of its mail address or URL. The name thus changes with the
   // target, without revealing a secret in the URL.
@@ -227,6 +228,13 @@ function printNotes(cluster: SetupRunWithMembershipPlan, foreign: readonly strin
 
   if (facts.watchdog === true && cluster.steps.length > 0) print(formatWatchdogWarning(facts));
   if (cluster.isRestart === true) print(RESTART);
+}
+
+/** Prints the settings that stay off, and the node groups on which quorum depends. */
+function printWarnings({ facts, remote, settings, io }: SetupRunWithMembershipPlan): void {
+  const hasDevice = facts.qdevice ?? hasQuorumDevice(findMasterHostReport(facts)?.corosyncConf ?? '');
+  const warnings = [...settings.notes, ...listQuorumWarningsForGroups(facts, remote, hasDevice ? 1 : 0)];
+  for (const text of warnings) io.print(`${text}\n`);
 }
 
 const RESTART =

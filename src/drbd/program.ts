@@ -4,6 +4,7 @@ import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
+import { readOwnPacemakerName } from '../pacemaker/corosync-conf.ts';
 import { listFencePeerCalls } from './fence-peer-calls.ts';
 import { hasMajorityOfNodes } from './rules/write-quorum.ts';
 import { checkQuorumForCibWrite, releaseWriteGuards } from './store.ts';
@@ -70,7 +71,7 @@ async function prepareStop(env: Env): Promise<Attempt> {
 
   const isMajorityLeft = hasMajorityOfNodes(
     writeQuorum.value,
-    ({ name, shutdown }) => !shutdown && !isSameNode(name, env.host.nodename),
+    ({ name, shutdown }) => !shutdown && !isSameNode(name, readOwnPacemakerName(env)),
   );
   if (isMajorityLeft) return synced;
 

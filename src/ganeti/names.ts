@@ -202,7 +202,7 @@ function ganetiNameAttributeOf(node: PacemakerNodeIdentity): string {
  * Whether either name is the short form of the other. Two full names with different domains are different
  * hosts.
  */
-function isShortNameOf(name: string, otherName: string): boolean {
+export function isShortNameOf(name: string, otherName: string): boolean {
   if (name.includes('.') === otherName.includes('.')) return false;
 
   const full = name.includes('.') ? name : otherName;

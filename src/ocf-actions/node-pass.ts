@@ -57,6 +57,7 @@ import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { MASTER_CANDIDATE_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
+import { readOwnPacemakerName } from '../pacemaker/corosync-conf.ts';
 import { type ClusterStateAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { readBootIdsBeforePowerCycle } from '../pacemaker/power-cycles.ts';
 import { setLocalNodeAttribute } from '../permissions/records.ts';
@@ -488,7 +489,7 @@ async function publishCandidateAttribute(
 ): Promise<void> {
   const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
   const nodes = answer?.kind === 'ok' ? answer.value.nodes : [];
-  const ownNode = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
+  const ownNode = nodes.find(({ name }) => isSameNode(name, call.onNode ?? readOwnPacemakerName(env)));
   if (ownNode?.attributes[MASTER_CANDIDATE_ATTRIBUTE] === wanted) return;
 
   const written = await setLocalNodeAttribute(env, MASTER_CANDIDATE_ATTRIBUTE, wanted);

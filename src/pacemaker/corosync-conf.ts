@@ -2,6 +2,7 @@
 
 import type { Result, UnknownResult } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { isSameNode, isShortNameOf } from '../ganeti/names.ts';
 import {
   type ConfItem,
   listSectionsNamed,
@@ -92,6 +93,23 @@ export interface CorosyncNode {
 /** Returns the members in corosync.conf, or none if the file cannot be read. */
 export function readCorosyncNodes({ files }: Pick<Env, 'files'>): readonly CorosyncNode[] {
   return parseCorosyncNodes(files.read(COROSYNC_CONF_FILE).value ?? '');
+}
+
+/**
+ * Returns this host's name in Pacemaker, which stays the same when the host name changes. Like Corosync, it
+ * looks for the host in corosync.conf by name and then by address. Without an entry, it returns the host name.
+ */
+export function readOwnPacemakerName({ files, host }: Pick<Env, 'files' | 'host'>): string {
+  const nodes = readCorosyncNodes({ files });
+  // The file that Debian installs lists a "node1" at the loopback address on every host.
+  const isOwnAddress = (address: string): boolean =>
+    address !== '127.0.0.1' && host.addresses().includes(address);
+
+  const own =
+    nodes.find(({ name }) => isSameNode(name, host.nodename)) ??
+    nodes.find(({ name }) => isShortNameOf(name, host.nodename)) ??
+    nodes.find(({ addresses }) => addresses.some(isOwnAddress));
+  return own?.name || host.nodename;
 }
 
 /** Parses the text of corosync.conf, and returns the members in its node list. */

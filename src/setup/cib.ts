@@ -262,6 +262,11 @@ export function buildFenceDevicesXml(devices: readonly FenceDevice[], hasWatchdo
   return formatResourcesXml(devices.map(formatDeviceXml).join(''), properties);
 }
 
+/** Returns the XML for the fence devices alone, which neither enables nor disables fencing. */
+export function buildFenceResourcesXml(devices: readonly FenceDevice[]): string {
+  return formatResourcesXml(devices.map(formatDeviceXml).join(''));
+}
+
 function formatDeviceXml(device: FenceDevice): string {
   const { node, agent, options } = device;
   const id = toFenceDeviceId(device);

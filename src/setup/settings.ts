@@ -20,6 +20,7 @@ import {
 } from './rules/config-values.ts';
 import type { SetupFacts } from './rules/facts.ts';
 import { DEVICE_SECRET_FILES, listBmcPasswordFiles, parseOptionsFile } from './rules/fence-devices.ts';
+import { keepSwitchedOff } from './rules/rearming.ts';
 import { isNotificationTarget } from './rules/receivers.ts';
 import {
   buildSetupRunRecord,
@@ -47,9 +48,16 @@ export interface SetupSettings {
   readonly previous: SetupRecord | undefined;
   /** The settings that the first run of setup has imported from cluster tags into the configuration file. */
   readonly adopted: readonly string[];
+  /** Whether this run may arm the cluster: it is the first, an option asks for that, or a person confirms. */
+  readonly mayArm: boolean;
+  /** A note for each setting that stays off, although the configuration file would switch it on. */
+  readonly notes: readonly string[];
   /** Formats an error, prefixed with the line and the key that caused it. */
   explain(found: ConfigMistake): string;
 }
+
+/** Who runs setup. Only a `person` confirms the plan. */
+export type SetupCaller = 'person' | 'script' | 'hook';
 
 /** What the previous `gnt-ha setup` left on a node. `texts` holds the content of each file, by path. */
 interface StoredSetup {
@@ -64,16 +72,17 @@ const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${SETUP_E
 /**
  * Loads the configuration file, applies the command-line options, and reads the secret files.
  *
- * @param isForHook Whether setup runs unattended from a Ganeti hook. Such a run changes only per-node
- *   settings. It ignores a configuration file that was edited since the last setup.
+ * @param caller Who runs setup. A Ganeti hook changes only per-node settings, and ignores a
+ *   configuration file that was edited since the last setup.
  * @returns The settings, or a failure. `isUsageError` means that the mistake is in `options`.
  */
 export async function loadSettings(
   env: Env,
   facts: SetupFacts,
   options: ConfigFileEdits,
-  isForHook: boolean,
+  caller: SetupCaller,
 ): Promise<SetupSettings | (Failure & { readonly isUsageError?: boolean })> {
+  const isForHook = caller === 'hook';
   const result = await readStored(env, facts, isForHook);
   if (result.kind === 'failed') return result;
   const stored = result.value;
@@ -93,13 +102,16 @@ export async function loadSettings(
   const implicitEdits = isForHook ? planConfigEditsForRemovedNodes(before.entries, facts) : adoption;
   const edited = editConfigFile(text, { ...implicitEdits, ...given });
 
-  const { entries, mistakes } = parseConfigFile(edited);
+  const { entries: wanted, mistakes } = parseConfigFile(edited);
   const explain = explainWith(before.lines, given);
-  const error = mistakes[0] ?? findFenceDeviceConfigMistake(entries, nodes);
+  const error = mistakes[0] ?? findFenceDeviceConfigMistake(wanted, nodes);
   if (error !== undefined) return { ...failure(explain(error)), isUsageError: isGiven(given, error.key) };
 
+  const { entries, notes } =
+    caller === 'script' ? keepSwitchedOff(wanted, given, facts) : { entries: wanted, notes: [] };
+  const mayArm = previous === undefined || given.mode === 'armed' || caller === 'person';
   const adopted = Object.keys(adoption).filter((key) => !(key in given));
-  const common = { kind: 'settings', entries, explain, previous, adopted } as const;
+  const common = { kind: 'settings', entries, explain, previous, adopted, mayArm, notes } as const;
   const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
   if (isForHook) return { ...common, ...keepCopies(stored, edited === text ? undefined : edited, run) };
 

@@ -47,15 +47,18 @@ export function decideWatchdogChange(
   facts: SetupFacts,
 ): boolean | undefined {
   const wanted = entries['fencing.watchdog'];
-  const isOn = facts.nodes.some(
-    ({ report }) => report?.sbd.isRunning || report?.watchdogSeconds !== undefined,
-  );
+  const isOn = isWatchdogInUse(facts);
   if (!isArmed) return isOn ? false : undefined;
 
   const isAlreadyOff = wanted === 'false' && !isOn && isClusterCreatedBySetupRunning(facts);
   if (wanted === undefined || isAlreadyOff) return undefined;
 
   return wanted === 'true';
+}
+
+/** Whether sbd runs on any node, or Pacemaker relies on it. */
+export function isWatchdogInUse({ nodes }: SetupFacts): boolean {
+  return nodes.some(({ report }) => report?.sbd.isRunning || report?.watchdogSeconds !== undefined);
 }
 
 /** Lists the per-node settings whose node is not in Ganeti. */

@@ -8,12 +8,14 @@ import type { XmlElement } from '../../pacemaker/xml.ts';
 import {
   buildAgentResourcesXml,
   buildFenceDevicesXml,
+  buildFenceResourcesXml,
   buildRemoteNodesXml,
   DISABLE_CLONE_NOTIFY_XML,
   listCustomAgentResourceIds,
   MASTER_ON_MEMBERS_ONLY_XML,
 } from '../cib.ts';
 import type { MembershipPlan, SetupStep } from './facts.ts';
+import { toPacemakerName } from './remote.ts';
 
 /** A part of Pacemaker's configuration. */
 export interface CibFragment {
@@ -37,9 +39,9 @@ export function planCibFragments(
   present: XmlElement | undefined,
   isNodesOnly: boolean,
 ): { readonly wanted: readonly CibFragment[]; readonly remote: readonly string[] } {
-  const connections = membership.remote.map(({ name, report, addresses }) => ({
-    name: report?.hostname ?? name,
-    address: addresses[0] ?? name,
+  const connections = membership.remote.map((node) => ({
+    name: toPacemakerName(node),
+    address: node.addresses[0] ?? node.name,
   }));
   const remote = connections.map(({ name }) => name);
   const kept = isNodesOnly ? listRemoteConnections(present).map(({ id }) => id) : [];
@@ -53,7 +55,7 @@ export function planCibFragments(
 
   const wanted: CibFragment[] = [];
   if (early !== undefined && (early.length > 0 || late.length === 0)) {
-    wanted.push({ ...planFencingPart(early, hasWatchdog), needsConnections: false });
+    wanted.push({ ...planFencingPart(early, hasWatchdog, isNodesOnly), needsConnections: false });
   }
   if (changed.length > 0) {
     const text = `connect ${formatCount(changed.length, 'remote node')}`;
@@ -61,7 +63,7 @@ export function planCibFragments(
   }
 
   const needsConnections = remote.length > 0;
-  if (late.length > 0) wanted.push({ ...planFencingPart(late, false), needsConnections });
+  if (late.length > 0) wanted.push({ ...planFencingPart(late, false, isNodesOnly), needsConnections });
   for (const part of planAgents(present, remote.length > 0, isNodesOnly)) {
     wanted.push({ ...part, needsConnections });
   }
@@ -69,8 +71,14 @@ export function planCibFragments(
   return { wanted, remote };
 }
 
-function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean): CibFragment {
-  return { text: describeFencing(devices, hasWatchdog), xml: buildFenceDevicesXml(devices, hasWatchdog) };
+/** Plans the fence devices. A run from a hook leaves fencing off if an administrator has switched it off. */
+function planFencingPart(
+  devices: readonly FenceDevice[],
+  hasWatchdog: boolean,
+  isNodesOnly: boolean,
+): CibFragment {
+  const xml = isNodesOnly ? buildFenceResourcesXml(devices) : buildFenceDevicesXml(devices, hasWatchdog);
+  return { text: describeFencing(devices, hasWatchdog), xml };
 }
 
 /**

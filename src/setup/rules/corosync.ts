@@ -25,7 +25,7 @@ import {
 } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
 import type { SetupFacts, SetupNode } from './facts.ts';
-import { findMasterHostReport, isNameOfNode } from './remote.ts';
+import { findMasterHostReport, isNameOfNode, toPacemakerName } from './remote.ts';
 
 /** The time that each member beyond two adds to the token timeout. Corosync's default is 650 ms. */
 const TOKEN_COEFFICIENT_MS = 125;
@@ -58,7 +58,7 @@ export function planCorosyncConf(facts: SetupFacts): string {
       members.push(planEntry(node, old));
     } else if (!facts.offline.includes(node.name)) {
       lastId += 1;
-      members.push(planEntry(node, { name: node.name, id: lastId, addresses: [], items: [] }));
+      members.push(planEntry(node, { name: toPacemakerName(node), id: lastId, addresses: [], items: [] }));
     }
   }
 
@@ -103,7 +103,7 @@ function createConf(clusterName: string): readonly ConfItem[] {
 function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): ConfSection {
   const isFresh = report !== undefined && !isWrittenBySetup(report.corosyncConf);
 
-  let items = setOrRemoveConfSetting(old.items, 'name', report?.hostname ?? old.name);
+  let items = setOrRemoveConfSetting(old.items, 'name', old.name);
   items = setOrRemoveConfSetting(items, 'nodeid', old.id);
   for (const { key, to } of listLinksWithOutdatedAddress(old, addresses)) {
     items = setOrRemoveConfSetting(items, key, to);

@@ -32,7 +32,7 @@ import {
 } from './config-values.ts';
 import { planCorosyncConf } from './corosync.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { isConfiguredAsRemote, isNameOfNode } from './remote.ts';
+import { isConfiguredAsRemote, isNameOfNode, toPacemakerName } from './remote.ts';
 import type { DistributedFiles } from './shared-files.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
@@ -165,12 +165,14 @@ function findOptionMistake(
 }
 
 /**
- * Lists the nodes that have reported their host name. Offline nodes have not, so setup leaves their fence
+ * Lists the nodes that have sent a report. Offline nodes have not, so setup leaves their fence
  * devices unchanged.
  */
-function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; readonly hostname: string }[] {
+function listOnline({
+  nodes,
+}: SetupFacts): readonly { readonly name: string; readonly pacemakerName: string }[] {
   return nodes
-    .map(({ name, report }) => report && { name, hostname: report.hostname })
+    .map((node) => node.report && { name: node.name, pacemakerName: toPacemakerName(node) })
     .filter((node) => node !== undefined);
 }
 
@@ -220,14 +222,18 @@ export function planFenceDeviceResources(
     );
   }
 
-  const devices = listOnline(facts).flatMap(({ name, hostname }) => {
+  const devices = listOnline(facts).flatMap(({ name, pacemakerName }) => {
     const targets = (findValue(entry.nodes, name, facts) ?? '').split('+');
     const username = findValue(entry['node-users'], name, facts) ?? entry.user;
     const delay = index === 0 ? planHeadStart(facts, name, present) : undefined;
 
     return targets.map((target, position) => {
       const options = buildOptions({ entry, index, copies, secretOptions }, target, username);
-      const device = { node: hostname, agent: toFenceAgentName(entry), options: { ...delay, ...options } };
+      const device = {
+        node: pacemakerName,
+        agent: toFenceAgentName(entry),
+        options: { ...delay, ...options },
+      };
       return index === 0 ? device : { ...device, cord: position + 1 };
     });
   });
@@ -285,7 +291,7 @@ export function findDeviceConfigKey(
   }
 
   const names = facts.nodes.map(({ name }) => name);
-  const node = listOnline(facts).find(({ hostname }) => hostname === device.node)?.name ?? '';
+  const node = listOnline(facts).find(({ pacemakerName }) => pacemakerName === device.node)?.name ?? '';
   const key = findMapKeyMatchingNodeName(nodes, node, names);
   return key === undefined
     ? toFenceDeviceConfigKey(index, 'agent')
@@ -389,14 +395,14 @@ export function planDevicesForNewNodes(
 
   const ownDevices = readManagedFenceDevices(present);
   const devices: FenceDevice[] = [];
-  for (const { name, hostname } of listOnline(facts)) {
-    const kept = findOrDeriveNodeFenceDevice(ownDevices, hostname);
-    const wanted = described.find(({ node }) => node === hostname);
+  for (const { name, pacemakerName } of listOnline(facts)) {
+    const kept = findOrDeriveNodeFenceDevice(ownDevices, pacemakerName);
+    const wanted = described.find(({ node }) => node === pacemakerName);
 
     // A reinstalled node may be a different machine with a different BMC. Prefer the device from the
     // configuration file, because the old one could power off the wrong machine.
     const isReplaced =
-      ownDevices.some(({ node }) => node === hostname) && isNewOrReinstalledNode(facts, name);
+      ownDevices.some(({ node }) => node === pacemakerName) && isNewOrReinstalledNode(facts, name);
     const differs = wanted !== undefined && compareFenceDeviceWithCib(wanted, present, []).isChanged;
     const device = isReplaced && differs ? wanted : (kept ?? wanted);
     if (device === undefined) {

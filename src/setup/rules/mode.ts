@@ -12,7 +12,7 @@ import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { hasFenceDevices, isFencingEnabled, listCustomAgentResourceIds, usesFenceDevices } from '../cib.ts';
 import type { ConfigFileValues } from './config-values.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { findMasterHostReport } from './remote.ts';
+import { findMasterHostReport, toPacemakerName } from './remote.ts';
 import { planClusterPropertyChange } from './services.ts';
 
 /**
@@ -136,10 +136,11 @@ const ARM = 'ARM the cluster: ganeti-ha then handles failures without asking';
 function admitCandidates({ nodes, self }: SetupFacts): readonly SetupStep[] {
   const steps: SetupStep[] = [];
 
-  for (const { name, isCandidate, report } of nodes) {
+  for (const node of nodes) {
+    const { name, isCandidate, report } = node;
     if (!isCandidate || name === self || report === undefined) continue;
 
-    const args = ['--name', MASTER_CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', report.hostname];
+    const args = ['--name', MASTER_CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', toPacemakerName(node)];
     steps.push({ text: `let ${name} become the master if the master fails`, program: 'attrd_updater', args });
   }
 

@@ -36,6 +36,7 @@ import {
   planPacemakerNodeRemoval,
   planRemoteNodeRemovals,
   planRemoteNodes,
+  toPacemakerName,
 } from './remote.ts';
 import {
   buildClusterStartCommand,
@@ -321,7 +322,7 @@ export function findSetupObstacle(facts: SetupFacts): string | undefined {
  * Whether setup may overwrite a node's Corosync and Pacemaker configuration: either setup created it, or it
  * has a single node and no resources.
  */
-function isReplaceable(report: HostReport): boolean {
+export function isReplaceable(report: HostReport): boolean {
   // Count the nodes in corosync.conf too, because Pacemaker knows no members before its first start.
   const listed = report.corosyncConf.match(/^[^#\n]*\bnode\s*\{/gm) ?? [];
   const nodeCount = Math.max(report.members.length, listed.length);
@@ -471,7 +472,7 @@ function planResume(
   forget: readonly SetupStep[],
   mode: HostReport['maintenanceMode'],
 ): readonly SetupStep[] {
-  const joining = online.map(({ name, report }) => report?.hostname ?? name);
+  const joining = online.map(toPacemakerName);
   const end =
     mode === 'foreign'
       ? []

@@ -1,5 +1,6 @@
 // Decides which nodes become Pacemaker Remote nodes, and plans the steps that add and remove them.
 
+import { DOCS_DIR } from '../../env/paths.ts';
 import { isSameNode, resolveName } from '../../ganeti/names.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
@@ -19,9 +20,14 @@ export const REMOTE_KEY_FILE = '/etc/pacemaker/authkey';
  */
 export const WAS_MASTER_CAPABLE_TAG = 'ocf:setup:was-master-capable';
 
+/** Returns the name that a node has in Pacemaker, or else the one that it will get when it joins. */
+export function toPacemakerName({ pacemakerName, report, name }: SetupNode): string {
+  return pacemakerName ?? report?.hostname ?? name;
+}
+
 /** Whether a Pacemaker node name, short or fully qualified, refers to this node. */
-export function isNameOfNode(name: string, { name: ganetiName, report }: SetupNode): boolean {
-  return isSameNode(name, report?.hostname ?? '') || resolveName(name, [ganetiName]) !== undefined;
+export function isNameOfNode(name: string, node: SetupNode): boolean {
+  return isSameNode(name, toPacemakerName(node)) || resolveName(name, [node.name]) !== undefined;
 }
 
 export function findMasterHostReport({ nodes, self }: SetupFacts): SetupNode['report'] {
@@ -44,21 +50,71 @@ export function isConfiguredAsRemote(facts: SetupFacts, node: SetupNode): boolea
 export function chooseRemoteNodes(facts: SetupFacts, memberNames: readonly string[]): readonly SetupNode[] {
   const online = listOnlineNodes(facts);
   const members = facts.nodes.filter((node) => memberNames.some((name) => isNameOfNode(name, node)));
-  const newNodes = online.filter((node) => !members.includes(node) && !isConfiguredAsRemote(facts, node));
+  let unassigned = online.filter((node) => !members.includes(node) && !isConfiguredAsRemote(facts, node));
 
-  const freeSlots = Math.max(0, facts.maxMembers - members.length);
-  const surplus = newNodes.toSorted((a, b) => rankAsMember(a) - rankAsMember(b)).slice(freeSlots);
-  return online.filter((node) => surplus.includes(node) || isConfiguredAsRemote(facts, node));
+  while (members.length < facts.maxMembers) {
+    const [best] = unassigned.toSorted((a, b) => compareAsNextMember(a, b, members));
+    if (best === undefined) break;
+
+    members.push(best);
+    unassigned = unassigned.filter((node) => node !== best);
+  }
+
+  return online.filter((node) => unassigned.includes(node) || isConfiguredAsRemote(facts, node));
 }
 
 /**
- * Ranks a node for full membership, where a lower rank is better. Master candidates come first, then nodes
- * that have Pacemaker installed. Among otherwise equal nodes, master capable ones come first.
+ * Orders nodes by their claim to the next full membership. Master candidates come first, then nodes that have
+ * Pacemaker installed. Among those, the node group with the fewest votes wins, because a group is often a
+ * rack that fails as a whole.
  */
-function rankAsMember({ isCandidate, isMasterCapable, report }: SetupNode): number {
-  if (isCandidate) return 0;
-  if (report?.canBeMember === true) return isMasterCapable ? 1 : 2;
-  return isMasterCapable ? 3 : 4;
+function compareAsNextMember(a: SetupNode, b: SetupNode, members: readonly SetupNode[]): number {
+  if (a.isCandidate || b.isCandidate) return Number(b.isCandidate) - Number(a.isCandidate);
+
+  return (
+    Number(b.report?.canBeMember === true) - Number(a.report?.canBeMember === true) ||
+    countInGroup(members, a.group) - countInGroup(members, b.group) ||
+    Number(b.isMasterCapable) - Number(a.isMasterCapable)
+  );
+}
+
+function countInGroup(nodes: readonly SetupNode[], group: string | undefined): number {
+  return nodes.filter((node) => node.group === group).length;
+}
+
+/**
+ * Returns a warning for each node group whose loss would end quorum, if other members would avoid that.
+ *
+ * @param remote The online nodes that are, or will be, remote nodes.
+ * @param deviceVotes The votes of the quorum device.
+ */
+export function listQuorumWarningsForGroups(
+  facts: SetupFacts,
+  remote: readonly SetupNode[],
+  deviceVotes: number,
+): readonly string[] {
+  const nodes = facts.nodes.filter(({ report, pacemakerName }) => report ?? pacemakerName);
+  const members = nodes.filter((node) => !remote.includes(node) && !isConfiguredAsRemote(facts, node));
+  const groups = [...new Set(nodes.map(({ group }) => group))];
+  const votes = members.length + deviceVotes;
+  const hasMajorityWithout = (group: string | undefined, voters: readonly SetupNode[]): boolean =>
+    2 * (voters.length + deviceVotes - countInGroup(voters, group)) > votes;
+
+  // Of two places, one always has at least half of the votes.
+  const isAvoidable =
+    groups.length + deviceVotes > 2 && groups.every((group) => hasMajorityWithout(group, nodes));
+  if (!isAvoidable) return [];
+
+  return groups
+    .filter((group) => !hasMajorityWithout(group, members))
+    .map((group) =>
+      formatWithRemedy(
+        `The node group ${group} has ${countInGroup(members, group)} of ${votes} votes, so its loss would end quorum`,
+        advise(
+          `Spread the master candidates over the groups, or raise corosync.members. See ${DOCS_DIR}/how-to/add-remove-nodes.md`,
+        ),
+      ),
+    );
 }
 
 /**

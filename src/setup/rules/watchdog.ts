@@ -7,7 +7,7 @@ import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
 import { readMembersIfWrittenBySetup } from './corosync.ts';
 import type { DaemonReconfigurationPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { findMasterHostReport, planCommandOnNodes } from './remote.ts';
+import { findMasterHostReport, planCommandOnNodes, toPacemakerName } from './remote.ts';
 import { planClusterPropertyChange } from './services.ts';
 
 /** The cluster property that says how long Pacemaker waits for a lost node to reset itself. */
@@ -178,6 +178,7 @@ export function planSbd(
     before: presentSeconds !== undefined && presentSeconds < wait ? [raise] : [],
     stopped: [
       ...planCommandOnNodes('set the timeout of sbd', short, write),
+      ...idle.flatMap(planSbdNodeName),
       ...planCommandOnNodes(
         'switch sbd on',
         idle,
@@ -185,6 +186,21 @@ export function planSbd(
       ),
     ],
   };
+}
+
+/**
+ * Plans the step that adds the node's name in Pacemaker to the options of sbd.
+ *
+ * By default, sbd looks for the host name in Pacemaker (sbd-pacemaker.c, compute_status). After a change of
+ * that name it would not find its node, and so would not notice a loss of quorum.
+ */
+function planSbdNodeName(node: SetupNode): readonly SetupStep[] {
+  const command = [
+    `others=$(. ${SBD_SETTINGS_FILE}; echo " $SBD_OPTS" | sed "s/ -n *[^ ]*//")`,
+    `sed -i "/^\\s*SBD_OPTS=/d" ${SBD_SETTINGS_FILE}`,
+    `echo "SBD_OPTS=\\"-n ${toPacemakerName(node)}$others\\"" >>${SBD_SETTINGS_FILE}`,
+  ].join(' && ');
+  return planCommandOnNodes('tell sbd the name of its node', [node], command);
 }
 
 /**

@@ -63,8 +63,8 @@ async function runPlay(lab: Lab): Promise<void> {
 async function makeMistakes(lab: Lab): Promise<void> {
   const before = await run(lab, CONFIGURATION);
   for (const [right, wrong, message] of [
-    ['user:', 'usr:', /setup.yaml, line 5: .*usr: unknown key \(did you mean .*user/],
-    [ipmiAddress('h3'), ipmiAddress('h2'), /setup.yaml, line 10: .* h2 and h3 have the same fence device/],
+    ['user:', 'usr:', /setup.yaml, line 4: .*usr: unknown key \(did you mean .*user/],
+    [ipmiAddress('h3'), ipmiAddress('h2'), /setup.yaml, line 9: .* h2 and h3 have the same fence device/],
   ] as const) {
     await write(lab, SETUP_YAML_FILE, example('setup-file').replace(right, wrong));
     assert.match(await run(lab, 'gnt-ha setup --yes', 1), message);
@@ -157,7 +157,7 @@ async function missSetup(lab: Lab): Promise<void> {
 
 async function undoAndRepeat(lab: Lab): Promise<void> {
   await run(lab, 'gnt-ha setup --undo --yes', 0, 'h3');
-  await run(lab, 'gnt-ha setup --yes', 0, 'h3');
+  await run(lab, 'gnt-ha setup --yes --mode armed', 0, 'h3');
   assert.equal((await run(lab, CONFIGURATION)).match(/type="fence_redfish"/g)?.length, 3);
 }
 
@@ -170,7 +170,7 @@ const STEPS = [
   ['a master that has lost the file gets it back', loseFile],
   ['fence_redfish takes over, and fences a node that is cut off', useRedfish],
   ['a master that has missed a setup does not undo it', missSetup],
-  ['after an undo the file alone makes the cluster again', undoAndRepeat],
+  ['after an undo --mode armed makes the cluster again from the file', undoAndRepeat],
 ] as const;
 
 testInLab(

@@ -23,6 +23,7 @@ END
 # The last file of settings counts. -R: a host may not lock memory, or run in real time.
 mkdir -p sbd.service.d
 printf '%s\n' '[Service]' EnvironmentFile=/etc/lab/sbd >sbd.service.d/lab.conf
-printf '%s\n' SBD_WATCHDOG_DEV=/dev/null SBD_TIMEOUT_ACTION=noflush,off SBD_MOVE_TO_ROOT_CGROUP=no SBD_OPTS=-R >/etc/lab/sbd
+printf '%s\n' SBD_WATCHDOG_DEV=/dev/null SBD_TIMEOUT_ACTION=noflush,off SBD_MOVE_TO_ROOT_CGROUP=no >/etc/lab/sbd
+echo SBD_OPTS=-R >>/etc/default/sbd
 
 systemctl enable --now lab-watchdog

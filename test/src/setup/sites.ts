@@ -6,7 +6,11 @@ import { mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { defineSetupCommand, flagsToConfigFileEdits } from '../../../src/cli/setup-options.ts';
+import {
+  defineSetupCommand,
+  flagsToConfigFileEdits,
+  identifySetupCaller,
+} from '../../../src/cli/setup-options.ts';
 import type { Command, CommandOutcome, Env, Files } from '../../../src/env/env.ts';
 import { createRealFiles } from '../../../src/env/real.ts';
 import { collectLocalHostReport } from '../../../src/setup/observe.ts';
@@ -104,7 +108,7 @@ export class Site {
       env,
       await this.observe(),
       flagsToConfigFileEdits(env, command.opts()),
-      line === '--nodes-only',
+      identifySetupCaller(command.opts()),
     );
   }
 
