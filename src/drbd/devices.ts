@@ -3,7 +3,12 @@
 import { failure, type Result } from '../env/attempt.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { DRBD_CONNECTION_HISTORY_FILE, PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
+import {
+  DRBD_CONNECTION_HISTORY_FILE,
+  DRBD_TWO_PRIMARIES_DIR,
+  PACEMAKER_STOPPING_FILE,
+} from '../env/paths.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { describeCommandFailure } from '../env/tools.ts';
 import { disconnectPeer } from '../permissions/drbd.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
@@ -16,6 +21,7 @@ import {
 import {
   type Device,
   type DeviceSettings,
+  findDataVolume,
   hasPeerAddress,
   isConnected,
   parseDevices,
@@ -39,7 +45,34 @@ export function readDevicesFromProcDrbd({ files }: Pick<Env, 'files'>): readonly
 /** The state of a DRBD device together with its configuration. */
 export type ConfiguredDrbdDevice = Device & DeviceSettings;
 
-/** Returns the state and the configuration of each DRBD device that Ganeti has created on this node. */
+/**
+ * Returns the settings of a device that the fence-peer handler needs, from files that never wait for I/O.
+ * Scenario: `the-handler-answers-while-a-resize-blocks-drbdsetup`.
+ */
+export function readSettingsFromFiles(
+  env: Env,
+  { minor, connection }: Device,
+): Pick<DeviceSettings, 'volume' | 'allowsTwoPrimaries'> {
+  const folder = `/sys/block/drbd${minor}/slaves`;
+  const names = env.files
+    .list(folder)
+    .map((entry) => readFileOrEmpty(env, `${folder}/${entry}/dm/name`).trim());
+
+  // A disconnection ends the network settings, but leaves the wrapper's note.
+  const isNoted = env.files.stat(`${DRBD_TWO_PRIMARIES_DIR}/resource${minor}`).kind === 'file';
+
+  return {
+    volume: names.includes('') ? undefined : findDataVolume(names),
+    allowsTwoPrimaries: isNoted && connection !== 'StandAlone',
+  };
+}
+
+/**
+ * Returns the state and the configuration of each DRBD device that Ganeti has created on this node.
+ *
+ * The fence-peer handler must not wait for this query. Each `drbdsetup` queues behind a running one, which
+ * may be waiting for suspended I/O, as `drbdsetup resize` does.
+ */
 export async function queryConfiguredDrbdDevices(env: Env): Promise<Result<readonly ConfiguredDrbdDevice[]>> {
   if (readDevicesFromProcDrbd(env)?.[0] === undefined) return { kind: 'ok', value: [] };
 

@@ -77,10 +77,13 @@ interface SuspendedDevice {
 
 /**
  * Reports the devices whose I/O stays suspended. `gnt-ha status` on this node shows them even without quorum.
+ *
+ * @param remedy What lets this node store its records again.
  */
 export function reportSuspendedIoAsHealthProblem(
   env: Env,
   verdicts: ReadonlyMap<Pick<LocalDevice, 'minor'>, FencePeerVerdict>,
+  remedy: Remedy = advise('Correct that fault, or repair the mirror'),
 ): void {
   const suspended: SuspendedDevice[] = [];
   for (const [{ minor }, verdict] of verdicts) {
@@ -93,11 +96,18 @@ export function reportSuspendedIoAsHealthProblem(
   }
 
   const byReason = Map.groupBy(suspended, ({ because }) => because);
-  const problems = [...byReason].map(([because, devices]) => describeSuspension(env, because, devices));
+  const problems = [...byReason].map(([because, devices]) =>
+    describeSuspension(env, because, devices, remedy),
+  );
   writeProblemFile(env, 'own-drbd', problems, VALID_MS);
 }
 
-function describeSuspension(env: Env, because: string, devices: readonly SuspendedDevice[]): Problem {
+function describeSuspension(
+  env: Env,
+  because: string,
+  devices: readonly SuspendedDevice[],
+  remedy: Remedy,
+): Problem {
   const instances = [
     ...new Set(devices.map(({ minor }) => findInstanceOfDevice(env, minor) ?? `drbd${minor}`)),
   ];
@@ -107,11 +117,11 @@ function describeSuspension(env: Env, because: string, devices: readonly Suspend
     topic: because,
     instances,
     text: `DRBD has suspended the I/O of ${formatTruncatedList(instances)}: the mirror is broken, and ${because}`,
-    remedy: adviseOnSuspension(env, devices),
+    remedy: adviseOnSuspension(env, devices, remedy),
   };
 }
 
-function adviseOnSuspension(env: Env, devices: readonly SuspendedDevice[]): Remedy {
+function adviseOnSuspension(env: Env, devices: readonly SuspendedDevice[], remedy: Remedy): Remedy {
   if (devices.some(({ isOutdated }) => isOutdated)) {
     return advise(
       'Do not resume it on this old copy. To fail it over, move the other guests away, and run',
@@ -119,8 +129,11 @@ function adviseOnSuspension(env: Env, devices: readonly SuspendedDevice[]): Reme
     );
   }
 
-  return advise(
-    'Fix the network, or start Pacemaker: the I/O then resumes. To resume it now, with writes that a failover may lose',
-    devices.map(({ minor }) => `drbdsetup resume-io ${minor}`).join('; '),
-  );
+  return [
+    ...remedy,
+    ...advise(
+      'As a last resort, with writes that a failover may lose',
+      devices.map(({ minor }) => `drbdsetup resume-io ${minor}`).join('; '),
+    ),
+  ];
 }

@@ -32,7 +32,11 @@ const LOCAL_STATE = v.object({
   duty: v.fallback(
     v.variant('kind', [
       v.object({ kind: v.literal('none') }),
-      v.object({ kind: v.literal('all'), except: v.array(v.string()) }),
+      v.object({
+        kind: v.literal('all'),
+        except: v.array(v.string()),
+        isRelaxed: v.exactOptional(v.literal(true)),
+      }),
     ]),
     { kind: 'all', except: [] },
   ),

@@ -1,10 +1,12 @@
-// The DRBD part of the node agent's monitor, which starts no process while nothing changes.
+// The DRBD part of the node agent's monitor, which starts no process while nothing changes, except to
+// renew a lease.
 
 import type { Env } from '../env/env.ts';
 import { errorStackOf } from '../env/format.ts';
 import { DRBD_NEWER_DATA_RECORDS_SYNCED_FILE } from '../env/paths.ts';
 import { readCibFingerprint, readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import { readDevicesFromProcDrbd, saveConnectionHistories } from './devices.ts';
+import { renewLease } from './lease.ts';
 
 /**
  * How often the monitor runs `syncNewerDataRecordsToCib` even if nothing seems to have changed.
@@ -33,8 +35,12 @@ async function syncIfChanged(env: Env): Promise<void> {
   if (devices === undefined) return;
   saveConnectionHistories(env, devices);
 
+  // A quorum device can come and go without a new ring.
+  const renewed = await renewLease(env);
+  const quorum = [readCorosyncRingFingerprint(env), renewed?.votes, renewed?.lease.hasLapsed];
+
   const states = devices.map(({ percent, ...state }) => state);
-  const fingerprint = JSON.stringify([states, readCibFingerprint(env), readCorosyncRingFingerprint(env)]);
+  const fingerprint = JSON.stringify([states, readCibFingerprint(env), quorum]);
   const last = env.files.read(DRBD_NEWER_DATA_RECORDS_SYNCED_FILE);
   const isUnchanged = last.kind === 'ok' && last.value === fingerprint;
   if (isUnchanged && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) return;

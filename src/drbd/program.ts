@@ -8,7 +8,8 @@ import { readOwnPacemakerName } from '../pacemaker/corosync-conf.ts';
 import { listFencePeerCalls } from './fence-peer-calls.ts';
 import { hasMajorityOfNodes } from './rules/write-quorum.ts';
 import { checkQuorumForCibWrite, releaseWriteGuards } from './store.ts';
-import { switchFencePeerHandlerOff, syncNewerDataRecordsToCib } from './sync.ts';
+import { syncNewerDataRecordsToCib } from './sync.ts';
+import { switchFencePeerHandlerOff } from './write-guard.ts';
 
 /** Runs the subcommand of `ganeti-drbd` that `task` names. */
 export async function runGanetiDrbdSubcommand(env: Env, task: string): Promise<Attempt> {

@@ -2,13 +2,15 @@
 // there needs neither a Ganeti master nor a job.
 
 import { findPacemakerNode } from '../cluster/rules/node.ts';
-import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { queryGanetiHaProperties } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryCorosyncMembers, queryQuorum, readRingSequence } from '../pacemaker/membership.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../permissions/records.ts';
+import { advise, type Remedy } from '../problems/remedy.ts';
 import { readConnectionHistories } from './devices.ts';
+import { hasLeaseExpired } from './lease.ts';
 import { hasConnectedSinceBoot } from './rules/connection-history.ts';
 import {
   type DrbdCibState,
@@ -21,12 +23,27 @@ export const CIB_TIMEOUT_MS = 5_000;
 
 /** Reads the DRBD state from this node's CIB, even without quorum. Undefined if Pacemaker does not answer. */
 export async function queryNewerDataRecords(env: Env): Promise<DrbdCibState | undefined> {
+  // Read the lease first. It becomes valid again only after the CIB has been corrected.
+  const isExpired = hasLeaseExpired(env);
   const read = await queryGanetiHaProperties(env, CIB_TIMEOUT_MS);
-  return read.kind === 'ok' ? parseDrbdCibState(read.value) : undefined;
+  if (read.kind !== 'ok') return undefined;
+
+  const records = parseDrbdCibState(read.value);
+  return isExpired && records.siteHelper !== undefined ? { ...records, hasLeaseExpired: true } : records;
 }
 
+/** A failure to change the CIB, with its remedy if the cause is known. */
+export interface CibFailure extends Failure {
+  readonly remedy?: Remedy;
+}
+
+export const PACEMAKER_IS_SILENT: CibFailure = {
+  ...failure('Pacemaker does not answer on this node'),
+  remedy: advise('If it is stopped, run', 'systemctl start pacemaker'),
+};
+
 /** Pacemaker's cluster state if this partition has write quorum, or else the reason why it has none. */
-export type CibWriteQuorumResult = Result<ClusterState>;
+export type CibWriteQuorumResult = Result<ClusterState, CibFailure>;
 
 /**
  * Checks that this partition has write quorum, which means that a change made to the CIB now will be visible
@@ -39,12 +56,12 @@ export async function checkQuorumForCibWrite(env: Env): Promise<CibWriteQuorumRe
     queryClusterState(env, CIB_TIMEOUT_MS),
   ]);
   if (quorum.kind !== 'ok' || members.kind !== 'ok' || answer.kind !== 'ok') {
-    return failure('Pacemaker does not answer on this node');
+    return PACEMAKER_IS_SILENT;
   }
 
   const state = answer.value;
   const why = explainMissingCibWriteQuorum({ state, hasQuorum: quorum.value, members: members.value });
-  return why === undefined ? { kind: 'ok', value: state } : failure(why);
+  return why === undefined ? { kind: 'ok', value: state } : { kind: 'failed', ...why };
 }
 
 /**
@@ -56,7 +73,7 @@ export async function checkQuorumForCibWrite(env: Env): Promise<CibWriteQuorumRe
 export async function commitCibProperties(
   env: Env,
   properties: readonly (readonly [name: string, value: string])[],
-): Promise<Result<DrbdCibState>> {
+): Promise<Result<DrbdCibState, CibFailure>> {
   const written = await setProperties(env, properties, CIB_TIMEOUT_MS);
   if (written.kind === 'failed') return written;
 
@@ -144,4 +161,34 @@ export async function releaseWriteGuards(env: Env, only?: string): Promise<Attem
   if (announced.kind === 'failed') return announced;
 
   return await deleteProperties(env, names, CIB_TIMEOUT_MS);
+}
+
+/** Relaxes a node's write guard. As in a release, the other nodes first stop relying on that guard. */
+export async function relaxWriteGuard(env: Env, node: string): Promise<Attempt> {
+  const name = toWriteGuardPropertyName(node);
+  const announced = await commitCibProperties(env, [[name, 'releasing']]);
+  if (announced.kind === 'failed') return announced;
+
+  return await setProperties(env, [[name, 'relaxed']], CIB_TIMEOUT_MS);
+}
+
+/**
+ * Makes the other online nodes renew their write guards. A node does that only once all its writes are
+ * recorded, and until then nobody relies on it.
+ */
+export async function requestNewWriteGuards(
+  env: Env,
+  state: ClusterState,
+  { guards }: DrbdCibState,
+  me: string,
+): Promise<Attempt> {
+  const guarded = [...guards.keys()];
+  const others = guarded.filter((node) => node !== me && isOnline(state, node, guarded));
+  if (others.length === 0) return DONE;
+
+  const committed = await commitCibProperties(
+    env,
+    others.map((node) => [toWriteGuardPropertyName(node), 'releasing']),
+  );
+  return committed.kind === 'failed' ? committed : DONE;
 }

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { DRBD_HELPER_PATH } from '../../src/env/paths.ts';
+import { DRBD_HELPER_PATH, DRBD_TWO_PRIMARIES_DIR } from '../../src/env/paths.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const SCRIPT = readFileSync(join(import.meta.dirname, '../../agents/drbd/drbdsetup-84'), 'utf8');
@@ -19,7 +19,7 @@ const PROMOTED = { status: 0, stderr: '' };
 /** Minor 1 has the next of `states` after each pause, and keeps the last. DRBD refuses the first `refusals` commands. */
 function makeNode(states: readonly string[], refusals: number) {
   const { root, script, lines } = scriptRoot();
-  script('/wrapper', SCRIPT.replaceAll(/([ =])\/(lib|etc|proc)\//g, `$1${root}/$2/`));
+  script('/wrapper', SCRIPT.replaceAll(/([ =])\/(lib|etc|proc|run)\//g, `$1${root}/$2/`));
   script(DRBD_HELPER_PATH, '');
   script(MODPROBE_FILE, '');
   for (const [index, state] of states.entries()) {
@@ -102,4 +102,13 @@ test('the policy can be removed while the handler is being disabled', () => {
   rmSync(root + MODPROBE_FILE);
   const command = 'disk-options 1 --fencing=dont-care';
   assert.deepEqual(run(command).calls, [command]);
+});
+
+test('a resource is noted for the handler for as long as it allows two primaries', () => {
+  const { root, run } = makeNode(['StandAlone'], 0);
+  const connect = (options: string): readonly string[] => {
+    assert.equal(run(`connect resource1 ${options}`).calls.at(-1), `connect resource1 ${options}`);
+    return readdirSync(root + DRBD_TWO_PRIMARIES_DIR);
+  };
+  assert.deepEqual([connect('a b --allow-two-primaries'), connect('a b')], [['resource1'], []]);
 });

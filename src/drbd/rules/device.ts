@@ -141,3 +141,16 @@ function parseEndpoint(block: string, section: string): string | undefined {
 export function hasPeerAddress({ link }: DeviceSettings, address: string): boolean {
   return link?.remote.replace(/^ipv[46]:\[?(.*?)\]?:\d+$/, '$1') === address;
 }
+
+/**
+ * Returns the data volume among the devices below a DRBD device, or undefined unless Ganeti has attached them.
+ * Ganeti always attaches two logical volumes, and the name of the second ends with `_meta`.
+ *
+ * @param names Their names in the device mapper: `GROUP-VOLUME`, with each hyphen inside a name doubled.
+ */
+export function findDataVolume(names: readonly string[]): string | undefined {
+  const [data, otherData] = names.filter((name) => !name.endsWith('_meta'));
+  if (names.length !== 2 || otherData !== undefined) return undefined;
+
+  return data?.replace(/(?:[^-]|--)+-/, '').replaceAll('--', '-');
+}

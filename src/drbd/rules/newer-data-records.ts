@@ -27,7 +27,9 @@ type GuardState =
   /** The node records in the CIB when it writes without its DRBD peer. Other nodes may rely on that. */
   | 'guarded'
   /** The node is about to stop recording lost DRBD peers. Other nodes must no longer rely on its records. */
-  | 'releasing';
+  | 'releasing'
+  /** The node's running guests may write without a record, because no failover could follow its loss. */
+  | 'relaxed';
 
 /** Everything that ganeti-ha stores about DRBD in the CIB. */
 export interface DrbdCibState {
@@ -47,6 +49,8 @@ export interface DrbdCibState {
    * of the DRBD peer, even if that loss cannot be recorded in the CIB.
    */
   readonly exempt: readonly string[];
+  /** Set if the other of two nodes may have written without a record, in spite of its guard. See lease.ts. */
+  readonly hasLeaseExpired?: true;
 }
 
 export const EMPTY_DRBD_CIB_STATE: DrbdCibState = {
@@ -111,7 +115,10 @@ export function parseDrbdCibState(properties: Readonly<Record<string, string>>):
 
   for (const [name, value] of Object.entries(properties)) {
     if (name.startsWith(GUARD_PREFIX)) {
-      guards.set(name.slice(GUARD_PREFIX.length), value === 'guarded' ? 'guarded' : 'releasing');
+      guards.set(
+        name.slice(GUARD_PREFIX.length),
+        value === 'guarded' || value === 'relaxed' ? value : 'releasing',
+      );
     } else if (name.startsWith(AHEAD_PREFIX)) {
       ahead.push(parseAhead(value));
     }
@@ -144,11 +151,17 @@ export function findPeerNewerDataRecord(
 /**
  * Whether `node` has promised to store a newer-data record before it writes to `volume` without its DRBD
  * peer. If so, a missing record proves that no such write has happened.
+ *
+ * @param hasAnswered Whether the node has just listed its unrecorded writes. A relaxed guard then counts too,
+ * because its node notes each such write in advance.
  */
 export function mustRecordUnreplicatedWrites(
   { siteHelper, guards, exempt }: DrbdCibState,
   volume: string,
   node: string,
+  hasAnswered?: boolean,
 ): boolean {
-  return siteHelper !== undefined && guards.get(node) === 'guarded' && !exempt.includes(volume);
+  const isGuarded =
+    guards.get(node) === 'guarded' || (guards.get(node) === 'relaxed' && Boolean(hasAnswered));
+  return siteHelper !== undefined && isGuarded && !exempt.includes(volume);
 }

@@ -17,10 +17,12 @@ import {
 } from './newer-data-records.ts';
 
 /** A DRBD device on this node that has a backing volume. */
-export interface LocalDevice extends Device, Omit<DeviceSettings, 'volume'> {
+export interface LocalDevice extends Device, Pick<DeviceSettings, 'hasPolicy' | 'allowsTwoPrimaries'> {
   readonly volume: string;
   /** Whether DRBD has called the fence-peer handler for this device, and is waiting for the answer. */
   readonly hasPendingCall: boolean;
+  /** How long the pending call has waited. */
+  readonly callAgeMs?: number | undefined;
 }
 
 /**
@@ -167,7 +169,7 @@ export function listRecordsBlockingPromotion(
 /** The volumes that this node may write without its DRBD peer only after recording that in the CIB. */
 export type WriteGuardedVolumes =
   | { readonly kind: 'none' }
-  | { readonly kind: 'all'; readonly except: readonly string[] };
+  | { readonly kind: 'all'; readonly except: readonly string[]; readonly isRelaxed?: true };
 
 /**
  * Returns the volumes that node `me` may write without its DRBD peer only after recording that in the CIB.
@@ -178,7 +180,9 @@ export function findWriteGuardedVolumes(
   { siteHelper, guards, exempt }: DrbdCibState,
   me: string,
 ): WriteGuardedVolumes {
-  return siteHelper !== undefined && guards.has(me) ? { kind: 'all', except: exempt } : { kind: 'none' };
+  if (siteHelper === undefined || !guards.has(me)) return { kind: 'none' };
+
+  return { kind: 'all', except: exempt, ...(guards.get(me) === 'relaxed' && { isRelaxed: true }) };
 }
 
 /** The fence-peer handler's decision. `refuse` fails a promotion, and `wait` leaves the I/O suspended. */
@@ -195,6 +199,27 @@ export interface FencePeerVerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'recor
    * Why the local copy could not be recorded as ahead in the CIB, or undefined if the record was committed.
    */
   readonly failure: string | undefined;
+  /** Whether the lease of the other of two nodes has certainly expired. See lease.ts. */
+  readonly hasOutlastedPeer?: boolean;
+  /** Whether the local state file cannot be written, so that a write without a record would be forgotten. */
+  readonly isStateUnwritable?: boolean;
+}
+
+/**
+ * How long a node with a relaxed guard waits before it writes without a record. A secondary notices a broken
+ * connection up to this much later, and until then its connection history shows its copy as current.
+ */
+const PEER_NOTICE_MS = 15_000;
+
+/**
+ * Whether a guarded device may write now and be recorded later, because no other node relies on the guard.
+ * That never holds for a promotion or during a live migration, where the peer may be writing too.
+ */
+function mayRecordLater(device: LocalDevice, facts: FencePeerVerdictFacts, isRelaxed = false): boolean {
+  const { role, allowsTwoPrimaries, callAgeMs = PEER_NOTICE_MS } = device;
+  if (role !== 'Primary' || allowsTwoPrimaries || facts.isStateUnwritable) return false;
+
+  return facts.hasOutlastedPeer || (isRelaxed && callAgeMs >= PEER_NOTICE_MS);
 }
 
 /**
@@ -205,10 +230,8 @@ export interface FencePeerVerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'recor
  * Scenarios: `a-primary-without-quorum-does-not-write-alone`,
  * `an-outdated-copy-is-not-promoted-whoever-asks`.
  */
-export function decideFencePeerVerdict(
-  { volume, role }: LocalDevice,
-  facts: FencePeerVerdictFacts,
-): FencePeerVerdict {
+export function decideFencePeerVerdict(device: LocalDevice, facts: FencePeerVerdictFacts): FencePeerVerdict {
+  const { volume, role } = device;
   const { me, records, guardScope, failure } = facts;
 
   // A primary can wait with its I/O suspended. A promotion is refused instead, because DRBD does not connect
@@ -220,7 +243,10 @@ export function decideFencePeerVerdict(
     return { kind: denial, because: `the copy on ${peerRecord.node} has newer writes`, isOutdated: true };
   }
 
-  const needsRecord = guardScope.kind === 'all' && !guardScope.except.includes(volume);
+  const needsRecord =
+    guardScope.kind === 'all' &&
+    !guardScope.except.includes(volume) &&
+    !mayRecordLater(device, facts, guardScope.isRelaxed);
   if (needsRecord && failure !== undefined) return { kind: denial, because: failure };
 
   return { kind: 'allow' };

@@ -1,7 +1,10 @@
 // Decides whether this partition has write quorum, which means that a change made to the CIB now will be
 // visible to every later Ganeti master.
 
+import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { QuorumVotes } from '../../pacemaker/quorum.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /** This node's partition, as Pacemaker and Corosync report it. */
 export interface CibWriteQuorumFacts {
@@ -32,8 +35,30 @@ export function hasMajorityOfNodes(
 }
 
 /**
- * Returns why a CIB change made in this partition could be lost later, as a clause for a message, or
- * undefined if the partition has write quorum.
+ * Whether the loss of any node would end the quorum, so that no failover could follow it.
+ *
+ * A lost node that is not fenced yet may be back at any moment, so the answer is no until then.
+ * Scenario: `a-guest-does-not-wait-for-a-failover-that-cannot-happen`.
+ */
+export function isFailoverImpossible(
+  { nodes }: ClusterState,
+  { total, needed, byNode }: QuorumVotes,
+): boolean {
+  const isFencingDue = nodes.some(
+    ({ id, type, online, unclean }) => type === 'member' && !byNode.has(id) && (online || unclean),
+  );
+  return !isFencingDue && total - Math.min(...byNode.values()) < needed;
+}
+
+/** Why a partition has no write quorum, as a clause for a message, and what restores it. */
+interface MissingWriteQuorum {
+  readonly message: string;
+  readonly remedy: Remedy;
+}
+
+/**
+ * Returns why a CIB change made in this partition could be lost later, or undefined if the partition has
+ * write quorum.
  *
  * Corosync's quorum is not enough: with two nodes both halves have it, and a quorum device keeps no CIB. A
  * partition without a majority of the nodes has write quorum only if each absent node is proven down.
@@ -44,10 +69,15 @@ export function explainMissingCibWriteQuorum({
   state,
   hasQuorum,
   members,
-}: CibWriteQuorumFacts): string | undefined {
+}: CibWriteQuorumFacts): MissingWriteQuorum | undefined {
   const isInPartition = ({ name }: PacemakerNode): boolean => members.includes(name);
 
-  if (!hasQuorum) return 'this node has no quorum';
+  if (!hasQuorum) {
+    return {
+      message: 'this node has no quorum',
+      remedy: advise('Boot or reconnect the missing nodes. If they stay down, see', 'gnt-ha why GNH102'),
+    };
+  }
   if (hasMajorityOfNodes(state, isInPartition)) return undefined;
 
   // A node that runs Corosync without Pacemaker has a vote, but receives no CIB changes. Together with the
@@ -56,11 +86,24 @@ export function explainMissingCibWriteQuorum({
   const clusterNodes = state.nodes.filter(({ type }) => type === 'member');
   const current = clusterNodes.filter((node) => isInPartition(node) && hasCurrentCib(node));
   if (voterWithoutCib !== undefined && current.length * 2 < clusterNodes.length) {
-    return `Pacemaker does not run on ${voterWithoutCib.name}`;
+    return {
+      message: `Pacemaker does not run on ${voterWithoutCib.name}`,
+      remedy: advise('Run', 'systemctl start pacemaker', voterWithoutCib.name),
+    };
   }
 
-  if (!state.quorum) return 'Pacemaker has not confirmed the quorum';
+  if (!state.quorum) {
+    return {
+      message: 'Pacemaker has not confirmed the quorum',
+      remedy: advise('Wait until Pacemaker has elected a coordinator'),
+    };
+  }
 
   const unfenced = clusterNodes.find((node) => !isInPartition(node) && (node.online || node.unclean));
-  return unfenced && `${unfenced.name} has left the cluster, and is not fenced yet`;
+  if (unfenced === undefined) return undefined;
+
+  return {
+    message: `${unfenced.name} has left the cluster, and is not fenced yet`,
+    remedy: [...advise(`Bring ${unfenced.name} back`), ...adviseFenceOrRecover(unfenced.name)],
+  };
 }

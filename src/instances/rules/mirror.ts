@@ -170,9 +170,16 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
   const doubtful = { kind: 'doubtful', sinceMs: local.history?.connectedMs } as const;
   if (mayLackUnsentWrites(local, facts.isActive)) return doubtful;
 
+  // The primary node may have written alone on the vote of a quorum device, and only that node would know.
+  // Scenario: `a-node-that-gains-the-vote-of-the-quorum-device-late-does-not-trust-its-copy`.
+  if (records.hasLeaseExpired && !hasPeerAnswered) return doubtful;
+
   // This primary node always stores a newer-data record in the CIB before it writes without its peer. There
   // is no such record, so the secondary copy is current.
-  if (mustRecordUnreplicatedWrites(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) {
+  if (
+    mustRecordUnreplicatedWrites(records, volume, facts.primary, hasPeerAnswered) &&
+    hasAllRecords(facts, facts.secondary)
+  ) {
     return GOOD;
   }
 

@@ -23,6 +23,9 @@ import { assertTwoCopies } from './mirror-copies.ts';
 export type MirrorDrillContext = DrillContext &
   GuestDrillContext & { readonly primary: string; readonly secondary: string };
 
+/** The part of that context which is needed to watch the I/O of db. */
+export type MirrorScene = Pick<MirrorDrillContext, 'lab' | 'client' | 'primary'>;
+
 type Steps = (scene: MirrorDrillContext) => Promise<ExpectedOutcome>;
 
 /** Whether the primary node of db is the master. */
@@ -78,13 +81,16 @@ export const OLD_COPY_PATTERN = 'its copy on \\S+ lacks the writes since \\d';
 const WRITES_ALONE = /cs:\w+ ro:Primary\/Unknown ds:\S+ . r/;
 
 /** Waits until DRBD has given up its peer, and the guest is heard after that. */
-export async function waitUntilWritesAlone({ lab, client, primary }: MirrorDrillContext): Promise<void> {
-  await waitForDrbd(lab, primary, WRITES_ALONE, 120_000);
+export async function waitUntilWritesAlone(
+  { lab, client, primary }: MirrorScene,
+  timeoutMs = 120_000,
+): Promise<void> {
+  await waitForDrbd(lab, primary, WRITES_ALONE, timeoutMs);
   await client.waitUntilHeard('db', { on: primary });
 }
 
 /** Waits until the I/O of db is suspended, and checks that its client then hears nothing new. */
-export async function assertSuspended({ lab, client, primary }: MirrorDrillContext): Promise<void> {
+export async function assertSuspended({ lab, client, primary }: MirrorScene): Promise<void> {
   await waitForDrbd(lab, primary, SUSPENDED_IO_PATTERN);
 
   const count = (): number | undefined => client.verdict().guests.get('db')?.acknowledged;

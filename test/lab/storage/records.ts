@@ -34,10 +34,10 @@ export async function waitForAheadRecords(
  * Waits until every host is `guarded`, so that it writes alone only after recording that. This takes a moment
  * after a boot or a pause.
  */
-export async function waitForGuards(lab: Lab): Promise<void> {
+export async function waitForGuards(lab: Lab, hosts = lab.hosts): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
     const guarded = [...(await readRecords(lab)).guards].filter(([, guard]) => guard === 'guarded');
-    return guarded.length === lab.hosts.length || new NotYet(guarded.map(([node]) => node).join(' '));
+    return guarded.length === hosts.length || new NotYet(guarded.map(([node]) => node).join(' '));
   };
   await lab.waitFor('the promises of all hosts', ask, 90_000, 500);
 }

@@ -14,6 +14,7 @@ import {
   withNode,
 } from './config.ts';
 import { type ProgramResult, startDaemon, stopDaemon } from './daemons.ts';
+import { beginResize } from './drbd-devices.ts';
 import { simulateMasterFailover } from './failover.ts';
 import { killGuest, shutDownFromInside, wakeGuest } from './guests.ts';
 import { listAbleNodes, listRealInstances, type RealInstance } from './instances.ts';
@@ -110,6 +111,7 @@ interface GuestActions {
   rebootAndExit(name: string): void;
   /** Makes the volume under the instance's DRBD device fail on `host`, which is a Pacemaker name. */
   failDisk(name: string, host: string): void;
+  resizeDisk(name: string): void;
   changeDrbd(change: Partial<Pick<Ganeti['drbd'], 'hasPolicy' | 'protocol'>>): void;
   /** Cuts the DRBD network of the given hosts, and restores it on all other hosts. */
   cutMirrors(hosts: readonly string[]): void;
@@ -264,6 +266,7 @@ function createGuestActions(ganeti: Ganeti): GuestActions {
 
   return {
     failDisk: (name, host) => failDisk(ganeti, hostOf(ganeti, host), name),
+    resizeDisk: whereItRuns((ganetiHost, name) => beginResize(ganeti, ganetiHost, name)),
     changeDrbd: (change) => Object.assign(ganeti.drbd, change),
     cutMirrors: (hosts) => {
       ganeti.faults.cutMirrors = hosts;

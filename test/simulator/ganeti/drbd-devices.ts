@@ -1,5 +1,6 @@
 // The DRBD devices: their connections, roles and disk states, as in Linux's drbd_state.c and drbd_nl.c.
 
+import { DRBD_TWO_PRIMARIES_DIR } from '../../../src/env/paths.ts';
 import { callFencePeer, callUnfencePeer } from './drbd-handler.ts';
 import type { DrbdDevice, DrbdLink, Ganeti, GanetiHost } from './state.ts';
 
@@ -67,7 +68,7 @@ export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void
   const { minors } = ganeti.drbd;
   const hasPolicy = ganeti.drbd.hasPolicy || isPolicyEnforced(on);
   const found = on.drbd.get(name);
-  if (found?.isStandAlone === true) Object.assign(found, { isStandAlone: false, allowsTwoPrimaries: false });
+  if (found?.isStandAlone === true) configureNetwork(ganeti, on, name, false);
   if (found !== undefined) return;
 
   on.drbd.set(name, {
@@ -82,6 +83,37 @@ export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void
     connections: 0,
   });
   on.host.disk.link(`/run/ganeti/instance-disks/${name}:0`, `/dev/drbd${minors.get(name)}`);
+  configureNetwork(ganeti, on, name, false);
+}
+
+/** Simulates `drbdsetup connect`, with the note that the wrapper agents/drbd/drbdsetup-84 makes of it. */
+export function configureNetwork(
+  { drbd }: Ganeti,
+  on: GanetiHost,
+  name: string,
+  allowsTwoPrimaries: boolean,
+): void {
+  Object.assign(on.drbd.get(name) ?? {}, { isStandAlone: false, allowsTwoPrimaries });
+
+  const note = `${DRBD_TWO_PRIMARIES_DIR}/resource${drbd.minors.get(name)}`;
+  if (allowsTwoPrimaries) {
+    on.host.disk.put(note, '');
+  } else {
+    on.host.disk.remove(note);
+  }
+}
+
+/** Simulates `drbdsetup resize`, which holds DRBD's configuration lock until the pending writes have ended. */
+export function beginResize(ganeti: Ganeti, on: GanetiHost, name: string): void {
+  const device = on.drbd.get(name);
+  if (device === undefined) return;
+
+  device.isResizing = device.isSuspended || device.link?.timeout !== undefined;
+  if (device.isResizing) {
+    ganeti.world.clock.after(1_000, () => beginResize(ganeti, on, name));
+  } else {
+    ganeti.world.log(on.host, `${name}: the resize ends`);
+  }
 }
 
 /** Ends and makes the connections of one mirror, as the network and the devices now allow. */

@@ -28,6 +28,7 @@ export function installDrbd(ganeti: Ganeti): void {
       () => `version: 8.4.11\n${formatDevices(ganeti, on).join('\n')}\n`,
     );
     on.host.disk.computed.set(HELPER_PARAMETER_FILE, () => `${on.drbdHelper}\n`);
+    on.host.disk.computedFolders.set('/sys/block/', () => listBackingVolumes(ganeti, on));
   }
 
   world.hooks.push({
@@ -38,13 +39,34 @@ export function installDrbd(ganeti: Ganeti): void {
     },
   });
 
-  world.programs.set('drbdsetup', (host, { args }) => runDrbdsetup(ganeti, hostState(host), args));
+  world.programs.set('drbdsetup', async (host, { args, timeoutMs }) => {
+    const on = hostState(host);
+    const endMs = world.clock.now() + timeoutMs;
+    while (listEnds(on).some(({ device }) => device.isResizing)) {
+      await world.clock.sleep(500);
+      if (world.clock.now() > endMs) return exited(137, '');
+    }
+    return await runDrbdsetup(ganeti, on, args);
+  });
   world.programs.set('drbdmeta', (host, { args }) => runDrbdmeta(ganeti, hostState(host), args));
   world.programs.set('sh', (host, { program, args: [, , file, value] }) => {
     if (file !== HELPER_PARAMETER_FILE || value === undefined) return { kind: 'not-found', program };
     hostState(host).drbdHelper = value;
     return exited(0, '');
   });
+}
+
+/** Returns the files in /sys/block that name the volumes below each attached device. */
+function listBackingVolumes({ drbd }: Ganeti, on: GanetiHost): ReadonlyMap<string, string> {
+  const files = new Map<string, string>();
+  for (const name of on.drbd.keys()) {
+    if (on.failedDisks.has(name)) continue;
+
+    const folder = `/sys/block/drbd${drbd.minors.get(name)}/slaves`;
+    const volume = `${VOLUME_GROUP}-${toVolumeName(name).replaceAll('-', '--')}`;
+    files.set(`${folder}/dm-0/dm/name`, `${volume}\n`).set(`${folder}/dm-1/dm/name`, `${volume}_meta\n`);
+  }
+  return files;
 }
 
 function listEnds(on: GanetiHost): readonly MirrorEnd[] {

@@ -114,6 +114,8 @@ export interface DrbdDevice {
   /** Whether a promotion is waiting for the handler. */
   isPromoting: boolean;
   allowsTwoPrimaries: boolean;
+  /** Whether a `drbdsetup resize` waits for the pending writes. */
+  isResizing?: boolean;
 }
 
 /** Harm to the data of an instance. It is never undone. */

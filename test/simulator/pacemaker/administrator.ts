@@ -26,6 +26,7 @@ export interface SimPacemaker extends ConfigurationCommands, NodeCommands, Statu
   /** Makes corosync form a new ring with the same members. */
   formRingAgain(): void;
   setExpectedVotes(host: SimHost, votes: number): void;
+  switchQuorumDevice(isOn: boolean): void;
 }
 
 interface ConfigurationCommands {
@@ -91,7 +92,7 @@ export function makeSimPacemaker(
   cluster: Cluster,
   daemons: Daemons,
   changed: (partition: Partition) => void,
-): Omit<SimPacemaker, 'formRingAgain' | 'setExpectedVotes'> {
+): Omit<SimPacemaker, 'formRingAgain' | 'setExpectedVotes' | 'switchQuorumDevice'> {
   return {
     faults: cluster.faults,
     ...createConfigurationCommands(cluster, changed),

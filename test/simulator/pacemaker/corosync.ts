@@ -9,6 +9,8 @@ interface VoteOptions {
   readonly twoNode: boolean;
   readonly waitForAll: boolean;
   readonly lastManStanding: boolean;
+  /** Whether a quorum device with the algorithm `ffsplit` has one vote. */
+  readonly hasDevice?: boolean;
 }
 
 /**
@@ -31,7 +33,7 @@ function countNeededVotes({ twoNode }: VoteOptions, expectedVotes: number): numb
 
 /** Returns corosync.conf with these options. `gnt-ha status` reads it. */
 function buildCorosyncConf(
-  { twoNode, waitForAll, lastManStanding }: VoteOptions,
+  { twoNode, waitForAll, lastManStanding, hasDevice }: VoteOptions,
   tokenMs: number,
   names: readonly string[],
 ): string {
@@ -46,6 +48,7 @@ function buildCorosyncConf(
     // `two_node` switches on `wait_for_all` by itself.
     ...(waitForAll === twoNode ? [] : [`  wait_for_all: ${waitForAll ? 1 : 0}`]),
     ...flag('last_man_standing', lastManStanding),
+    ...(hasDevice ? ['  device {', '    model: net', '  }'] : []),
     '}',
     'nodelist {',
     ...names.flatMap((name) => ['  node {', `    name: ${name}`, '  }']),
@@ -60,6 +63,7 @@ export interface CorosyncMembership {
   readonly hosts: readonly SimHost[];
   readonly quorate: boolean;
   readonly neededVotes: number;
+  readonly deviceVotes: number;
 }
 
 export interface Corosync {
@@ -96,6 +100,9 @@ const AGREEMENT_MS = 150;
 /** The default of `last_man_standing_window` in votequorum(5). */
 const LAST_MAN_STANDING_MS = 10_000;
 
+/** The time until the quorum device has noticed a change, and votes again. */
+const REVOTE_MS = 12_000;
+
 interface Daemon {
   readonly host: SimHost;
   running: boolean;
@@ -121,6 +128,7 @@ export class SimCorosync implements Corosync {
   /** Hosts that were stopped cleanly. The other hosts do not wait for them. */
   readonly #cleanlyStopped = new Set<SimHost>();
   #timer: Timer | undefined;
+  #isDeviceOn = true;
 
   constructor(world: World, options: CorosyncOptions, listener: MembershipListener) {
     this.#world = world;
@@ -162,6 +170,19 @@ export class SimCorosync implements Corosync {
     this.#form(component);
   }
 
+  switchDevice(isOn: boolean): void {
+    this.#isDeviceOn = isOn;
+    this.#updateDueTimes();
+  }
+
+  /** Returns the votes that the quorum device gives these hosts. Hosts that are cut off do not reach it. */
+  #countDeviceVotes(component: readonly Daemon[]): number {
+    const isReached = this.#isDeviceOn && component.every(({ host }) => host.segment === 0);
+    return Number(
+      this.#options.hasDevice === true && isReached && 2 * component.length >= this.#daemons.length,
+    );
+  }
+
   #findComponent(host: SimHost): readonly Daemon[] | undefined {
     return this.#listComponents().find((daemons) => daemons.some((daemon) => daemon.host === host));
   }
@@ -195,9 +216,13 @@ export class SimCorosync implements Corosync {
    * token timeout and then the consensus timeout. A host that joins meanwhile ends the first wait.
    */
   #computeDueMs(component: readonly Daemon[]): number | undefined {
-    if (isSettled(component)) return undefined;
-
     const nowMs = this.#world.clock.now();
+    if (isSettled(component)) {
+      // A new ring stands for the changed vote. The real corosync only recounts the votes.
+      const hasVoteChanged = component[0]?.membership?.deviceVotes !== this.#countDeviceVotes(component);
+      return hasVoteChanged ? Math.min(nowMs + REVOTE_MS, ...listDueTimes(component)) : undefined;
+    }
+
     const hasUnresponsive = component.some(({ membership }) =>
       membership?.hosts.some(
         (host) => !this.#cleanlyStopped.has(host) && !component.some((daemon) => daemon.host === host),
@@ -249,11 +274,13 @@ export class SimCorosync implements Corosync {
     const hasSeenAll =
       component.length === this.#daemons.length || component.some((daemon) => daemon.allSeen);
     const expectedVotes = Math.max(component.length, ...component.map((daemon) => daemon.expectedVotes));
-    const isQuorate = hasQuorum(this.#options, component.length, expectedVotes, hasSeenAll);
+    const deviceVotes = this.#countDeviceVotes(component);
+    const isQuorate = hasQuorum(this.#options, component.length + deviceVotes, expectedVotes, hasSeenAll);
     const membership: CorosyncMembership = {
       sequence,
       hosts: component.map(({ host }) => host),
       quorate: isQuorate,
+      deviceVotes,
       neededVotes: countNeededVotes(this.#options, expectedVotes),
     };
 
@@ -294,7 +321,7 @@ export class SimCorosync implements Corosync {
     const daemon = this.#byHost.get(host);
     if (daemon === undefined || daemon.running || !host.on) return;
 
-    const expectedVotes = this.#daemons.length;
+    const expectedVotes = this.#daemons.length + (this.#options.hasDevice ? 1 : 0);
     update(daemon, { running: true, run: daemon.run + 1, allSeen: false, expectedVotes });
     this.#cleanlyStopped.delete(host);
     this.#updateDueTimes();

@@ -67,6 +67,7 @@ export class Membership {
       hosts: ring.hosts,
       quorate: ring.quorate,
       neededVotes: ring.neededVotes,
+      deviceVotes: ring.deviceVotes,
     });
     const names = inRing.map(({ name }) => name).join(' ');
     world.log(undefined, `corosync: ring ${ring.sequence}: ${names}${ring.quorate ? '' : ' (no quorum)'}`);
@@ -268,6 +269,7 @@ export class Membership {
       hosts: [],
       quorate: false,
       neededVotes: 1,
+      deviceVotes: 0,
       dc: undefined,
       nodes: new Map(this.#cluster.members.map((member) => [member.name, createUnseenStatus(member)])),
       hasEnded: false,

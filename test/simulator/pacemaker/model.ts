@@ -113,6 +113,7 @@ export interface Partition {
   hosts: readonly SimHost[];
   quorate: boolean;
   neededVotes: number;
+  deviceVotes: number;
   dc: Member | undefined;
   readonly nodes: Map<string, NodeStatus>;
   /** Whether the partition has ended, because another one replaced it or all its hosts are off. */
@@ -319,6 +320,7 @@ export interface PacemakerOptions {
   /** The cluster properties of ganeti-ha that exist from the start. */
   readonly properties?: Readonly<Record<string, string>>;
   readonly twoNode?: boolean;
+  readonly hasQuorumDevice?: boolean;
   readonly waitForAll?: boolean;
   readonly lastManStanding?: boolean;
   readonly dcDeadtimeMs?: number;

@@ -52,6 +52,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
 
   const pacemaker = {
     ...makeSimPacemaker(cluster, daemons, changed),
+    switchQuorumDevice: (isOn: boolean) => corosync.switchDevice(isOn),
     formRingAgain: () => corosync.formAgain(),
     setExpectedVotes: (host: SimHost, votes: number) => corosync.setExpectedVotes(host, votes),
   };
@@ -76,12 +77,15 @@ function addCorosync(
   options: PacemakerOptions,
   membership: Membership,
 ): SimCorosync {
+  if (options.hasQuorumDevice) world.polling.mayRest = false;
+
   const isTwoNode = options.twoNode ?? hosts.length === 2;
   return new SimCorosync(
     world,
     {
       hosts,
       twoNode: isTwoNode,
+      hasDevice: options.hasQuorumDevice ?? false,
       waitForAll: options.waitForAll ?? (isTwoNode || options.lastManStanding === true),
       lastManStanding: options.lastManStanding ?? false,
       tokenMs: getDefaultTokenMs(hosts.length),

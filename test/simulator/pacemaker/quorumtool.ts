@@ -4,14 +4,17 @@ import { getDefaultTokenMs } from './corosync.ts';
 import type { Cluster, Partition } from './model.ts';
 
 /** Returns the output of `corosync-quorumtool -s -i`, in the format of Corosync 3.1. */
-export function formatQuorumStatus({ members }: Cluster, { hosts, neededVotes, quorate }: Partition): string {
+export function formatQuorumStatus(
+  { members }: Cluster,
+  { hosts, neededVotes, deviceVotes, quorate }: Partition,
+): string {
   const ids = members
     .filter(({ host, isRemote }) => !isRemote && hosts.includes(host))
     .map(({ id }) => String(id));
 
   return [
     `Quorate:          ${quorate ? 'Yes' : 'No'}`,
-    `Total votes:      ${ids.length}`,
+    `Total votes:      ${ids.length + deviceVotes}`,
     `Quorum:           ${neededVotes}  `,
     '    Nodeid      Votes Name',
     ...ids.map((id) => `${id.padStart(10)}          1 192.0.2.${id}`),

@@ -145,6 +145,7 @@ export const CLUSTER_SCHEMA = v.strictObject({
   fencing_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 1),
   /** How long Pacemaker waits for sbd when a fence device fails. 0: there is no sbd. */
   watchdog_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 0),
+  quorum_device: v.optional(v.boolean(), false),
   fencing_waits: v.optional(v.boolean(), false),
   /** Whether setup has enabled DRBD's fence-peer handler. Default: in an armed cluster with DRBD instances. */
   drbd_handler: v.optional(v.boolean()),

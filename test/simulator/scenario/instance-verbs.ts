@@ -180,6 +180,10 @@ export const instanceVerbs: Verbs = {
     act: ({ world, ganeti }, [name, host = '']) =>
       ganeti.failDisk(findInstance(ganeti, name), parseHostArgument(world, host).name),
   },
+  'resize-disk': guestVerb(
+    'drbdsetup resize, which blocks each drbdsetup on its node while the I/O of the guest waits',
+    (ganeti, name) => ganeti.resizeDisk(name),
+  ),
   'kill-guest': guestVerb('its QEMU is killed', (ganeti, name) => ganeti.killGuest(name)),
   'kill-jobs': {
     usage: '',

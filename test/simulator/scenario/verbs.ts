@@ -167,6 +167,11 @@ const pacemakerVerbs: Verbs = {
     act: ({ world, pacemaker }, [host, votes]) =>
       pacemaker.setExpectedVotes(parseHostArgument(world, host), Number(votes)),
   },
+  'quorum-device': {
+    usage: 'on|off',
+    description: 'the quorum device is started or stopped',
+    act: ({ pacemaker }, [state]) => pacemaker.switchQuorumDevice(state === 'on'),
+  },
   'rings-change': {
     usage: 'DURATION',
     description: 'for DURATION, Corosync forms a new ring with the same members every 4 s',

@@ -11,6 +11,8 @@ export interface Disk extends Files {
   appended: ((path: string, text: string) => void) | undefined;
   /** Files whose content is computed at each read, such as /proc/uptime. */
   readonly computed: Map<string, () => string>;
+  /** Folders whose files are computed at each read or listing. Each function returns the texts by full path. */
+  readonly computedFolders: Map<string, () => ReadonlyMap<string, string>>;
   /** Writes a file for a simulated service, ignoring faults and permissions. */
   put(path: string, text: string, options?: { readonly base64?: boolean; readonly mode?: number }): void;
   /** Creates a symbolic link. `readLink` resolves it, but `read` and `stat` see a plain file. */
@@ -54,11 +56,13 @@ export function makeDisk(wallClock: () => number): Disk {
   };
 
   const computed = new Map<string, () => string>();
+  const computedFolders: Disk['computedFolders'] = new Map();
   const disk: Disk = {
     fault: undefined,
     appended: undefined,
     computed,
-    ...createReadAccess(tree, computed, wallClock),
+    computedFolders,
+    ...addComputedFolders(createReadAccess(tree, computed, wallClock), computedFolders),
     ...createWriteAccess(tree, findFault, (path, text) => disk.appended?.(path, text)),
     checkWritable: (folder) => findFault(`${folder}/`) ?? DONE,
     put: (path, text, { base64, mode } = {}) => put(path, text, base64, mode),
@@ -140,6 +144,29 @@ function createReadAccess(
     },
     list: (path) => [...(folders.get(resolvePath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
   };
+}
+
+function addComputedFolders<T extends Pick<Disk, 'read' | 'list'>>(
+  stored: T,
+  folders: Disk['computedFolders'],
+): T {
+  const compute = (path: string): ReadonlyMap<string, string> | undefined => {
+    for (const [folder, listFiles] of folders) if (path.startsWith(folder)) return listFiles();
+    return undefined;
+  };
+
+  const read: Disk['read'] = (path) => {
+    const value = compute(path)?.get(path);
+    return value === undefined ? stored.read(path) : { kind: 'ok', value, mtimeMs: 0 };
+  };
+  const list: Disk['list'] = (path) => {
+    const files = compute(path);
+    if (files === undefined) return stored.list(path);
+
+    const below = [...files.keys()].filter((file) => file.startsWith(`${path}/`));
+    return [...new Set(below.map((file) => file.slice(path.length + 1).replace(/\/.*/, '')))];
+  };
+  return { ...stored, read, list };
 }
 
 function createWriteAccess(

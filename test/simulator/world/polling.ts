@@ -25,6 +25,8 @@ const AWAKE_MS = 3_000;
  * fire only between long rests while the log shows nothing new. All other timers stay exact.
  */
 export class Polling {
+  /** False if the loops keep a lease, which a rest would end. */
+  mayRest = true;
   readonly #clock: VirtualClock;
   readonly #knownLines = new Set<string>();
   readonly #postponed: (() => void)[] = [];
@@ -72,7 +74,7 @@ export class Polling {
 
   #callOrPostpone(call: () => void): void {
     const nowMs = this.#clock.now();
-    const isResting = nowMs >= this.#awakeUntilMs && nowMs < this.#skipUntilMs;
+    const isResting = this.mayRest && nowMs >= this.#awakeUntilMs && nowMs < this.#skipUntilMs;
     if (!isResting) {
       call();
       return;

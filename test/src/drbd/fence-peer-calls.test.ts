@@ -63,7 +63,10 @@ it('suspended devices are reported by their reason, and no advice resumes an out
 
   const problems = readUnexpiredProblemFiles(env).flatMap((publication) => publication.problems);
   assert.deepEqual(
-    problems.map(({ instances, remedy }) => [instances, remedy?.[0]?.command]),
+    problems.map(({ instances, remedy }) => [
+      instances,
+      remedy?.flatMap(({ command }) => command ?? []).join(),
+    ]),
     [
       [['web'], 'drbdsetup resume-io 0; drbdsetup resume-io 1'],
       [['drbd2', 'drbd3'], 'gnt-ha fence a'],

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import type { Command, CommandOutcome, Env, NetResult, SocketStream } from '../../../src/env/env.ts';
-import { DRBD_FENCE_PEER_CALLS_DIR } from '../../../src/env/paths.ts';
+import { DRBD_FENCE_PEER_CALLS_DIR, DRBD_TWO_PRIMARIES_DIR } from '../../../src/env/paths.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
 import { crmMonXml, type MonNode } from '../../programs/pacemaker-xml.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
@@ -84,11 +84,12 @@ export class DrbdHost {
   nodes: Record<string, Partial<MonNode>> = { a: {}, b: {}, c: {} };
   hasFencing = true;
   hasPolicy = true;
-  allowsTwoPrimaries = false;
   /** What `drbdsetup show all` prints, if it is not the usual text. */
   settings: string | undefined;
   /** What `drbdmeta dstate` prints. */
   metadata = 'Consistent';
+  /** What `corosync-quorumtool` prints. */
+  votes: string | undefined;
   /** What `ss` prints. */
   sockets = '';
   /** The run state of the guest. Undefined if its QEMU does not answer. */
@@ -107,11 +108,20 @@ export class DrbdHost {
     }
     this.disk.put(KERNEL_HELPER, '/bin/true\n');
     this.setState(state);
+    for (const [minor, volume] of [VOLUME, SECOND_VOLUME].entries()) {
+      this.disk.put(`/sys/block/drbd${minor}/slaves/dm-0/dm/name`, 'xenvg-other.disk0_meta\n');
+      this.disk.put(`/sys/block/drbd${minor}/slaves/dm-1/dm/name`, `xenvg-${volume}\n`);
+    }
   }
 
   /** Replaces the devices, beginning with minor 0. */
   setState(...states: readonly DeviceState[]): void {
     this.disk.put('/proc/drbd', states.map((state, minor) => formatDevice(state, minor)).join(''));
+  }
+
+  /** Notes a live migration on device 0, as the wrapper around `drbdsetup` does. */
+  allowTwoPrimaries(): void {
+    this.disk.put(`${DRBD_TWO_PRIMARIES_DIR}/resource0`, '');
   }
 
   /** Files a call as the handler does. */
@@ -164,6 +174,8 @@ export class DrbdHost {
     switch (program) {
       case 'drbdsetup':
         return args[0] === 'show' ? (this.settings ?? this.showSettings()) : this.note(args.join(' '));
+      case 'corosync-quorumtool':
+        return this.votes;
       case 'drbdmeta':
         return args.includes('dstate') ? this.metadata : this.note(args.join(' '));
       case 'ss':
@@ -179,8 +191,7 @@ export class DrbdHost {
   }
 
   private showSettings(): string {
-    const net = this.allowsTwoPrimaries ? 'net {\nallow-two-primaries yes;' : 'net {';
-    const first = formatSettings(0, VOLUME, this.hasPolicy).replace('net {', net);
+    const first = formatSettings(0, VOLUME, this.hasPolicy);
     return first + formatSettings(1, SECOND_VOLUME, true, '192.0.2.14');
   }
 

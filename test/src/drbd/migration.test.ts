@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
+import { DRBD_TWO_PRIMARIES_DIR } from '../../../src/env/paths.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { KVM_DIR } from '../instances/qmp-server.ts';
 import { VOLUME } from './devices.ts';
@@ -15,7 +16,7 @@ const KILL = '--kill src 192.0.2.12:40000 dst 192.0.2.13:8102 at call';
 /** Returns the source of a live migration of the guest on device 0. */
 async function migrating(): Promise<DrbdHost> {
   const host = await settled();
-  host.allowsTwoPrimaries = true;
+  host.allowTwoPrimaries();
   host.qemu = 'running';
   host.sockets = 'ESTAB 0   0   192.0.2.12:40000   192.0.2.13:8102 users:(("qemu-system-x86",pid=500,fd=30))';
   host.disk.put(PID_FILE, '500\n');
@@ -55,7 +56,7 @@ it('a device yields by the age of its own call', async () => {
 
 it('no socket is closed for a device that allows only one primary', async () => {
   const host = await migrating();
-  host.allowsTwoPrimaries = false;
+  host.disk.remove(`${DRBD_TWO_PRIMARIES_DIR}/resource0`);
   assert.deepEqual([await losePeer(host), host.changes], ['allow', [SET_OWN, RAISE]]);
 });
 

@@ -24,10 +24,11 @@ it('sync sets the guard, and answer leaves that to the monitor', async () => {
 });
 
 for (const task of ['sync', 'off']) {
-  it(`${task} does nothing while another process has the lock`, async () => {
+  it(`${task} changes nothing while another process has the lock`, async () => {
     const host = await settled();
     host.disk.put(DRBD_LOCK_FILE, formatProcessIdentity(host.env));
-    assert.deepEqual([(await runGanetiDrbdSubcommand(host.env, task)).kind, host.commands], ['failed', []]);
+    const { kind } = await runGanetiDrbdSubcommand(host.env, task);
+    assert.deepEqual([kind, host.commands], ['failed', task === 'sync' ? ['drbdsetup show all'] : []]);
   });
 }
 

@@ -18,10 +18,10 @@ for (const command of ['crm_node -q', 'crm_node --list', 'crm_mon']) {
   it(`a node has no write quorum if ${command} fails`, async () => {
     const host = new DrbdHost('primary');
     host.failing = new RegExp(command);
-    assert.deepEqual(
-      await checkQuorumForCibWrite(host.env),
-      failure('Pacemaker does not answer on this node'),
-    );
+    assert.deepEqual(await checkQuorumForCibWrite(host.env), {
+      ...failure('Pacemaker does not answer on this node'),
+      remedy: [{ text: 'If it is stopped, run', command: 'systemctl start pacemaker' }],
+    });
   });
 }
 

@@ -6,7 +6,13 @@ import { updateLocalDrbdState } from '../../../src/drbd/local-state.ts';
 import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
 import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import { DONE } from '../../../src/env/attempt.ts';
-import { DRBD_HELPER_PATH, DRBD_STATE_FILE } from '../../../src/env/paths.ts';
+import {
+  DRBD_HELPER_PATH,
+  DRBD_LOCK_FILE,
+  DRBD_POLICY_LOCK_FILE,
+  DRBD_STATE_FILE,
+} from '../../../src/env/paths.ts';
+import { formatProcessIdentity } from '../../../src/env/process.ts';
 import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { VOLUME } from './devices.ts';
@@ -27,8 +33,13 @@ describe('a node sets no guard', () => {
 
   it('if a device has just begun to write alone', () => assertNoGuardAfter((host) => host.setState('alone')));
 
-  it('if it can no longer read its devices', () =>
-    assertNoGuardAfter((host) => Object.assign(host, { failing: /drbdsetup show/ })));
+  it('if it can no longer read its state', () =>
+    assertNoGuardAfter((host) => host.disk.remove(`${DATA}/ssconf_node_list`)));
+
+  it('if it cannot read the policy of its devices', async () => {
+    const host = Object.assign(new DrbdHost('primary', HANDLER), { failing: /drbdsetup show/ });
+    assert.deepEqual([(await syncNewerDataRecordsToCib(host.env, 'all')).kind, host.changes], ['failed', []]);
+  });
 
   it('if it has just lost the quorum', () =>
     assertNoGuardAfter((host) => Object.assign(host, { pacemaker: 'no quorum' })));
@@ -205,4 +216,71 @@ it('the local state is written only when it changes', () => {
   const { disk, env } = new DrbdHost('primary');
   updateLocalDrbdState(env, { unrecorded: {}, rivals: [] });
   assert.equal(disk.stat(DRBD_STATE_FILE).kind, 'missing');
+});
+
+describe('while drbdsetup hangs', () => {
+  it('the handler asks only Pacemaker, and does not wait for the process that hangs', async () => {
+    const host = await settled();
+    host.disk.put(DRBD_POLICY_LOCK_FILE, formatProcessIdentity(host.env));
+    assert.deepEqual([await losePeer(host), host.elapsedMs], ['allow', 0]);
+    assert.deepEqual(
+      host.commands.filter((line) => !/^(crm_|cibadmin)/.test(line)),
+      [],
+    );
+  });
+
+  for (const task of ['sync', 'off', 'pacemaker-stops']) {
+    it(`${task} does not hold the lock of the handler`, async () => {
+      const host = Object.assign(await settled(), { hasPolicy: task === 'off' });
+      host.beforeCommand = (line) => {
+        if (line.startsWith('drbdsetup')) assert.equal(host.disk.stat(DRBD_LOCK_FILE).kind, 'missing', line);
+      };
+      await runGanetiDrbdSubcommand(host.env, task);
+      assert.match(host.changes.join(), /disk-options/);
+    });
+  }
+
+  it('a node keeps its guard, and can still release it', async () => {
+    const host = Object.assign(await settled(), { failing: /drbdsetup/ });
+    await runGanetiDrbdSubcommand(host.env, 'sync');
+    assert.equal(host.properties.get('drbd-guard-a'), 'guarded');
+    await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
+    assert.equal(host.properties.has('drbd-guard-a'), false);
+  });
+});
+
+describe('a node whose loss would end the quorum', () => {
+  async function relax(failing?: RegExp): Promise<DrbdHost> {
+    const votes = 'Total votes: 2\nQuorum: 2\n 1 1 a\n 2 1 b\n';
+    const host = Object.assign(await settled(), {
+      nodes: { a: {}, b: {}, c: { online: false } },
+      votes,
+      failing,
+    });
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    return host;
+  }
+
+  async function losePeerAndPacemaker(host: DrbdHost): Promise<string> {
+    host.pacemaker = 'stopped';
+    await losePeer(host);
+    host.elapsedMs += 15_000;
+    await syncNewerDataRecordsToCib(host.env, 'handler');
+    return host.verdict;
+  }
+
+  it('relaxes its guard after the others have stopped relying on it', async () => {
+    const host = await relax();
+    assert.deepEqual(host.changes, ['set drbd-guard-a releasing', RAISE, 'set drbd-guard-a relaxed']);
+    assert.equal(await losePeerAndPacemaker(host), 'allow');
+  });
+
+  it('stays bound if it could not tell the others', async () =>
+    assert.equal(await losePeerAndPacemaker(await relax(/--xml-text/)), 'call'));
+
+  it('does not write alone if it cannot note that on its disk', async () => {
+    const host = await relax();
+    host.disk.fault = 'full';
+    assert.equal(await losePeerAndPacemaker(host), 'call');
+  });
 });

@@ -132,7 +132,7 @@ describe('a mirror that breaks during a live migration', () => {
 
   /** `status`: of its QEMU, which does not answer without it. Returns the answer to a call of that age. */
   async function migrate(host: DrbdHost, status: string | undefined, ageSeconds: number): Promise<string> {
-    host.allowsTwoPrimaries = true;
+    host.allowTwoPrimaries();
     host.sockets = [
       'ESTAB 0 0 192.0.2.12:40000 192.0.2.13:8102 users:(("qemu-system-x86",pid=500,fd=30))',
       'ESTAB 0 0 192.0.2.12:40002 192.0.2.14:8102 users:(("qemu-system-x86",pid=5001,fd=30))',

@@ -48,6 +48,7 @@ it('an installed helper needs no write, so a full disk does not end the guard', 
 
 it('a diskless device gets neither the policy nor a record', async () => {
   const host = await settled();
+  for (const entry of ['dm-0', 'dm-1']) host.disk.remove(`/sys/block/drbd0/slaves/${entry}/dm/name`);
   host.settings = formatSettings(0, VOLUME, false).replace(/ disk\t.*/, '');
   assert.deepEqual(
     [await losePeer(host), await syncNewerDataRecordsToCib(host.env, 'all'), host.changes],

@@ -9,7 +9,10 @@ export LVM_SYSTEM_DIR=/usr/lib/lab-storage DM_DISABLE_UDEV=1 LVM_SUPPRESS_FD_WAR
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 [ -e /dev/ubda ] || mount -t devtmpfs dev /dev
+# The wrapper around drbdsetup runs in this kernel, and leaves files in the host's /run/ganeti-ha.
+mount --bind /run /mnt
 mount -t tmpfs run /run
+ln -s /mnt/ganeti-ha /run/ganeti-ha
 mkdir -p /run/lock
 mount -t tmpfs drbd /var/lib/drbd
 # Ganeti lets DRBD use the node's own addresses. They can exist twice, because the mirrors have their own switch.

@@ -3,16 +3,20 @@
 // Nobody can add a file to /proc. So where one of these files is missing, `open` returns a copy that the storage
 // kernel has just made (serve.py). In the storage kernel itself the files exist.
 
+#define _LARGEFILE64_SOURCE
 #include <arpa/inet.h>
+#include <dirent.h>
+#include <dlfcn.h>
 #include <errno.h>
 #include <linux/fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 // Ganeti reads the start of a meta device. If it cannot, it silently leaves DRBD without a disk.
-static const char *const PREFIXES[] = {"/proc/drbd", "/sys/module/drbd/", "/dev/xenvg/"};
+static const char *const PREFIXES[] = {"/proc/drbd", "/sys/module/drbd/", "/sys/block/drbd", "/dev/xenvg/"};
 
 static int is_remote(const char *path) {
   for (size_t i = 0; i < sizeof PREFIXES / sizeof *PREFIXES; i++)
@@ -50,3 +54,19 @@ int open(const char *path, int flags, int mode) { return openat(AT_FDCWD, path, 
 
 int open64(const char *path, int flags, int mode) __attribute__((alias("open")));
 int openat64(int folder, const char *path, int flags, int mode) __attribute__((alias("openat")));
+
+// Node.js lists a folder with this function. The storage kernel sends one name a line, and nothing is filtered.
+int scandir64(const char *path, struct dirent64 ***list, int (*filter)(const struct dirent64 *),
+              int (*compare)(const struct dirent64 **, const struct dirent64 **)) {
+  if (!is_remote(path)) return ((typeof(&scandir64))dlsym(RTLD_NEXT, "scandir64"))(path, list, filter, compare);
+  int copy = fetch(path), count = 0;
+  if (copy < 0) return -1;
+  FILE *names = fdopen(copy, "r");
+  *list = NULL;
+  for (struct dirent64 entry = {0}; fscanf(names, "%255s", entry.d_name) == 1; count++) {
+    *list = realloc(*list, (count + 1) * sizeof **list);
+    (*list)[count] = memcpy(malloc(sizeof entry), &entry, sizeof entry);
+  }
+  fclose(names);
+  return count;
+}

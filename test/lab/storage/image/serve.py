@@ -1,4 +1,5 @@
 """Serves a storage kernel to its host: commands on port 7000 (lab-storage), and files on 7001 (kernel-files.c)."""
+import os
 import socket
 import subprocess
 import threading
@@ -21,9 +22,12 @@ def run_command(peer):
 
 
 def read_file(peer):
+    path = peer.makefile().readline().rstrip("\n")
     try:
-        with open(peer.makefile().readline().rstrip("\n"), "rb") as file:
+        with open(path, "rb") as file:
             answer = b"\0" + file.read(MAX_FILE_BYTES)
+    except IsADirectoryError:
+        answer = b"\0" + "\n".join(os.listdir(path)).encode()
     except OSError as error:
         answer = bytes([error.errno])
     peer.sendall(answer)

@@ -8,6 +8,7 @@ import {
   updateConnectionHistories,
 } from '../../../../src/drbd/rules/connection-history.ts';
 import {
+  findDataVolume,
   hasPeerAddress,
   isInSync,
   mayHaveNewerDataThanPeer,
@@ -162,3 +163,13 @@ describe('the connection history of a device', () => {
   it('stays when the device is gone', () =>
     assert.deepEqual(updateConnectionHistories({ 0: LOST }, [], [], 9), { 0: LOST }));
 });
+
+for (const [title, names, volume] of [
+  ['has its hyphens restored', ['my--vg-a--b.disk0_meta', 'my--vg-a--b--c.disk0_data'], 'a-b-c.disk0_data'],
+  ['is unknown without a disk', [], undefined],
+  ['is unknown with internal metadata', ['vg-own'], undefined],
+  ["is unknown without Ganeti's metadata volume", ['vg-own', 'vg-other'], undefined],
+  ['is unknown if both volumes look like metadata', ['vg-a_meta', 'vg-b_meta'], undefined],
+] as const) {
+  it(`the data volume in sysfs ${title}`, () => assert.equal(findDataVolume(names), volume));
+}

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { NewerDataRecord } from '../../../../src/drbd/rules/newer-data-records.ts';
+import { type NewerDataRecord, parseDrbdCibState } from '../../../../src/drbd/rules/newer-data-records.ts';
 import {
   computePendingNewerDataRecords,
   type DrbdNodeFacts,
@@ -22,7 +22,7 @@ const EARLIER_MS = SINCE_MS + 1_000;
 const NOW_MS = SINCE_MS + 90_000;
 
 function ownDevice(state: DeviceState, given: Partial<LocalDevice> = {}): LocalDevice {
-  const settings = { hasPolicy: true, allowsTwoPrimaries: false, splitBrainPolicies: [], link: undefined };
+  const settings = { hasPolicy: true, allowsTwoPrimaries: false };
   return { ...deviceOf(state), ...settings, volume: VOLUME, hasPendingCall: false, ...given };
 }
 
@@ -264,4 +264,33 @@ it('writes that were given up stay so after a boot, also beside the device of an
     computePendingNewerDataRecords({ ...factsOf('gone', [aheadOn('a', true)], EARLIER_MS), devices }),
     {},
   );
+});
+
+describe('a guarded device whose record cannot be stored', () => {
+  const outlasted = { hasOutlastedPeer: true };
+
+  for (const [title, guard, device, given, kind] of [
+    ["goes on after its peer's lease", 'guarded', {}, outlasted, 'allow'],
+    ['goes on after 15 s with a relaxed guard', 'relaxed', { callAgeMs: 15_000 }, {}, 'allow'],
+    ['waits until its peer has noticed the break', 'relaxed', { callAgeMs: 14_999 }, {}, 'wait'],
+    ['waits while its guard is only being relaxed', 'releasing', {}, {}, 'wait'],
+    ['is never promoted', 'relaxed', { role: 'Secondary' }, outlasted, 'refuse'],
+    ['waits during a live migration', 'relaxed', { allowsTwoPrimaries: true }, outlasted, 'wait'],
+    ['waits if its writes would be forgotten', 'relaxed', {}, { isStateUnwritable: true }, 'wait'],
+  ] as const) {
+    it(title, () => {
+      const records = parseDrbdCibState({
+        'ganeti-ha-drbd-handler': '/bin/true',
+        'ganeti-ha-drbd-guard-a': guard,
+      });
+      const facts = {
+        me: 'a',
+        records,
+        guardScope: findWriteGuardedVolumes(records, 'a'),
+        failure: 'no quorum',
+        ...given,
+      };
+      assert.equal(decideFencePeerVerdict(ownDevice('suspended', device), facts).kind, kind);
+    });
+  }
 });

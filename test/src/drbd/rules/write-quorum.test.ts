@@ -2,7 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { explainMissingCibWriteQuorum, hasMajorityOfNodes } from '../../../../src/drbd/rules/write-quorum.ts';
+import {
+  explainMissingCibWriteQuorum,
+  hasMajorityOfNodes,
+  isFailoverImpossible,
+} from '../../../../src/drbd/rules/write-quorum.ts';
+import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/offline-node.ts';
 import { clusterStateOf } from '../../cluster/rules/small-snapshot.ts';
 
@@ -30,19 +35,32 @@ const CASES: readonly Case[] = [
   [
     'a node without quorum has none, although its CIB still shows all nodes',
     ['here', 'just lost', 'just lost'],
-    /no quorum/,
+    /no quorum. Boot .*: gnt-ha why GNH102$/,
     'corosync',
   ],
   ['one of two nodes has none while its CIB still shows the other one', ['here', 'just lost'], /n1 has left/],
-  ['one of two nodes has none before the fencing', ['here', 'unclean'], /n1 has left/],
+  [
+    'one of two nodes has none before the fencing',
+    ['here', 'unclean'],
+    /n1 has left.* Bring n1 back.*gnt-ha fence n1.*gnt-ha recover n1$/,
+  ],
   ['one of two nodes has it after the fencing', ['here', 'fenced'], undefined],
-  ['one of two nodes has none before Pacemaker has a DC', ['here', 'fenced'], /not confirmed/, 'pacemaker'],
+  [
+    'one of two nodes has none before Pacemaker has a DC',
+    ['here', 'fenced'],
+    /not confirmed.* Wait/,
+    'pacemaker',
+  ],
   [
     'half of four nodes have none while one other is not fenced',
     ['here', 'here', 'fenced', 'unclean'],
     /n3 has left/,
   ],
-  ['a node whose Pacemaker does not run makes no majority', ['here', 'joining', 'unclean'], /not run on n1/],
+  [
+    'a node whose Pacemaker does not run makes no majority',
+    ['here', 'joining', 'unclean'],
+    /not run on n1. Run on n1: systemctl start pacemaker$/,
+  ],
   [
     'one of three nodes has none by the vote of a node without Pacemaker',
     ['here', 'only Corosync', 'fenced'],
@@ -79,7 +97,7 @@ describe('the authority to store a record', () => {
       if (why === undefined) {
         assert.equal(found, undefined);
       } else {
-        assert.match(found ?? '', why);
+        assert.match(found ? `${found.message}. ${formatRemedy(found.remedy)}` : '', why);
       }
     });
   }
@@ -87,3 +105,28 @@ describe('the authority to store a record', () => {
 
 it('all members that are online count for the majority', () =>
   assert.ok(hasMajorityOfNodes(clusterStateOf())));
+
+describe('a failover after the loss of one more node', () => {
+  for (const [title, kinds, weights, needed, isImpossible] of [
+    ['is possible with three nodes', ['here', 'here', 'here'], [1, 1, 1], 2, false],
+    ['is impossible with two of three nodes', ['here', 'here', 'fenced', 'remote'], [1, 1], 2, true],
+    ['is possible until the third node is fenced', ['here', 'here', 'unclean'], [1, 1], 2, false],
+    ['is possible before Pacemaker has missed it', ['here', 'here', 'just lost'], [1, 1], 2, false],
+    ['is possible if the node with the fewest votes can be spared', ['here', 'here'], [2, 1], 2, false],
+  ] as const) {
+    it(title, () => {
+      const nodes = kinds.map((kind, id) => ({
+        ...goneNode(`n${id}`),
+        id: `${id}`,
+        attributes: {},
+        ...NODES[kind],
+      }));
+      const byNode = new Map(weights.map((weight, id) => [`${id}`, weight]));
+      const total = weights.reduce((sum: number, weight) => sum + weight, 0);
+      assert.equal(
+        isFailoverImpossible({ ...clusterStateOf(), nodes }, { total, needed, byNode }),
+        isImpossible,
+      );
+    });
+  }
+});

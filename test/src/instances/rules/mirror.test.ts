@@ -385,3 +385,31 @@ describe('the secondary copy of a mirror with protocol A', () => {
     assert.equal(isAsynchronous, true);
   });
 });
+
+describe('the copy on a secondary node whose lease has expired', () => {
+  judgeAll(
+    'b',
+    [
+      ['although the dead node had promised', DEAD, 'doubtful'],
+      [
+        'although it has hung, and still believes in its connection',
+        { a: 'dead', b: 'secondary' },
+        'doubtful',
+      ],
+      ['if the primary node answers, and has not written alone', { a: 'no device', b: 'no device' }, 'good'],
+    ],
+    { records: { ...armedWith(), hasLeaseExpired: true } },
+  );
+});
+
+describe('the copy of a primary node with a relaxed guard', () => {
+  judgeAll(
+    'b',
+    [
+      ['if that node is dead', DEAD, 'doubtful'],
+      ['if that node answers, and has not written alone', { ...DEAD, a: 'no device' }, 'good'],
+      ['if that node has written alone', { ...DEAD, a: 'no device', unrecordedMs: 1 }, 'outdated'],
+    ],
+    { records: { ...armedWith(), guards: new Map([['a', 'relaxed']]) } },
+  );
+});
