@@ -3,7 +3,11 @@
 
 import assert from 'node:assert/strict';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
-import { BMC_PASSWORD_FILE, SIMULATED_FAULTS_DIR } from '../../../src/env/paths.ts';
+import {
+  BMC_PASSWORD_FILE,
+  FENCE_QUERY_FAILURES_FILE,
+  SIMULATED_FAULTS_DIR,
+} from '../../../src/env/paths.ts';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { DAEMON_UTIL, WAIT_UNTIL_IDLE } from './drill-lab.ts';
@@ -91,7 +95,7 @@ export const FAULTS: readonly Fault[] = [
     id: 'fencing-answer',
     status: 'critical',
     inject: 'pcs stonith update fence-h3 username=wrong',
-    undo: 'pcs stonith update fence-h3 username=u; crm_resource --cleanup',
+    undo: `pcs stonith update fence-h3 username=u; crm_resource --cleanup; rm -f ${FENCE_QUERY_FAILURES_FILE}`,
   },
   {
     id: 'fencing-answer',
@@ -361,7 +365,7 @@ export const FAULTS: readonly Fault[] = [
     title: 'a password that only the node itself has',
     inject: runOn('h1 h2', `mv ${BMC_PASSWORD_FILE} /root/moved`),
     undo: async (lab) => {
-      await runOn('h1 h2', `mv /root/moved ${BMC_PASSWORD_FILE}`)(lab);
+      await runOn('h1 h2', `mv /root/moved ${BMC_PASSWORD_FILE} && rm -f ${FENCE_QUERY_FAILURES_FILE}`)(lab);
       await runOn('h1', CLEANUP)(lab);
     },
   },
