@@ -2,10 +2,12 @@
 // still rejoin the cluster.
 
 import type { Env } from '../env/env.ts';
+import { readUptimeMs } from '../env/process.ts';
+import type { PowerStatus } from '../fencing/power-status.ts';
 import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isAuthenticNodedResponse, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { queryGanetiHaProperties, queryResourcePlacement } from '../pacemaker/cib.ts';
+import { queryGanetiHaProperties, queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import {
   FENCING_DELAY_PER_ATTEMPT_MS,
@@ -15,21 +17,26 @@ import {
   formatFencingDelayPropertyName,
   formatFencingDelayRecord,
   isFencingDelayActive,
+  isHeldForBoot,
   parseFencingDelayRecord,
+  readFencingDelayRecords,
 } from '../pacemaker/fencing-delays.ts';
 import { readRingSequence } from '../pacemaker/membership.ts';
+import { reprobeResource } from '../permissions/pacemaker.ts';
 import { setProperty } from '../permissions/records.ts';
 import { buildPermissionContext, type PermissionContextFacts } from '../permissions/rules/context.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { parseOverridesFromProperties, readAdminOverrides } from '../permissions/stored-overrides.ts';
+import { BOOT_GRACE_MS, findResumableMasterResource } from './rules/booting.ts';
 import {
   computeElapsedFencingDelayMs,
   decideFencingDelay,
   type FencingDelayDecision,
   findFencingDelayReason,
-  isNodeAbsentSinceQuorumFormed,
+  hasQuorumJustReturned,
+  isNodeUnseenSinceClusterStart,
 } from './rules/fencing-delay.ts';
-import type { ClusterNode } from './rules/node.ts';
+import { type ClusterNode, findPacemakerNode } from './rules/node.ts';
 import { readNodeRejoinTimeoutMs } from './rules/pass-settings.ts';
 
 const TIMEOUT_MS = 4_000;
@@ -54,43 +61,90 @@ interface HoldAssessment {
   readonly previous: FencingDelayRecord | undefined;
   /** The fencing delay to store in the CIB next. The caller adds the field `state`. */
   readonly next: Omit<FencingDelayRecord, 'state'>;
+  readonly state: ClusterState;
+  readonly placement: ResourcePlacement | undefined;
 }
 
 /**
  * Delays one fencing attempt by up to `FENCING_DELAY_PER_ATTEMPT_MS`, while ganeti-ha is paused or the node may still
  * rejoin. If the state of the cluster cannot be read at the start of the attempt, the fencing proceeds at
- * once.
+ * once, unless the node is known to be booting.
  *
  * @param node The node's name in Pacemaker.
  */
 export async function delayFencingAttempt(env: Env, node: string): Promise<HoldOutcome> {
   const endMs = env.clock.monotonic() + FENCING_DELAY_PER_ATTEMPT_MS;
-  let isHolding = false;
 
-  do {
-    const assessment = await assessHold(env, node);
-    if (assessment === undefined) return isHolding ? 'refuse' : 'fence';
+  // A booting node must not lose its power to one timeout on a member that is busy starting guests. The wait
+  // stays limited, because the record expires unless an attempt renews it.
+  const isBooting = isHeldForBoot(readFencingDelayRecords(env).get(node), env.clock.now());
+  const first = await assessHoldWithPower(env, node);
+  let { assessment } = first;
+  let isHolding = false;
+  let fallback: HoldOutcome = isBooting ? 'refuse' : 'fence';
+
+  for (;;) {
+    if (assessment === undefined) return fallback;
 
     const { decision, previous, next } = assessment;
     if (decision.kind !== 'hold') return await endHold(env, node, assessment);
 
     const isRecordCurrent = isHolding && next.reason === previous?.reason;
-    if (!isRecordCurrent) {
-      const isRecorded = await recordHold(env, node, assessment, 'held');
+    const isRecorded = isRecordCurrent || (await recordHold(env, node, assessment, 'held'));
 
-      // Fence now if the time waited so far could not be saved in the CIB. Each retry would count from zero,
-      // and the delay would never end. While ganeti-ha is paused, keep waiting: that delay ends with the
-      // pause.
-      const wouldWaitForever = !isRecorded && next.reason !== 'pause';
-      if (wouldWaitForever) return 'fence';
-    }
+    // Fence now if the time waited so far could not be saved in the CIB. Each retry would count from zero,
+    // and the delay would never end. While ganeti-ha is paused, keep waiting: that delay ends with the pause.
+    const wouldWaitForever = !isRecorded && !isBooting && next.reason !== 'pause';
+    if (wouldWaitForever) return 'fence';
 
     isHolding = true;
+    fallback = 'refuse';
     await env.clock.sleep(POLL_MS);
-  } while (env.clock.monotonic() < endMs);
+    if (env.clock.monotonic() >= endMs) break;
+
+    assessment = await assessHold(env, node, first.power);
+  }
+
+  await reprobeStoppedMaster(env, assessment);
 
   // This attempt is out of time, so fail it. Pacemaker retries the fencing, and the delay continues then.
   return 'refuse';
+}
+
+/**
+ * Makes the first assessment of an attempt, and queries the node's power if the decision depends on it.
+ *
+ * Later in the attempt, a slow BMC could overrun the timeout of the wait device. If the need arises then,
+ * `endHold` fails the attempt, and the next one makes the query.
+ */
+async function assessHoldWithPower(
+  env: Env,
+  node: string,
+): Promise<{ readonly assessment: HoldAssessment | undefined; readonly power?: PowerStatus['kind'] }> {
+  const assessment = await assessHold(env, node, undefined);
+  if (assessment?.decision.kind !== 'ask-power') return { assessment };
+
+  const { askPowerStatus } = await import('../fencing/power-status.ts');
+  const { kind: power } = await askPowerStatus(env, node);
+  return { assessment: (await assessHold(env, node, power)) ?? assessment, power };
+}
+
+/**
+ * Has Pacemaker probe the master role on Ganeti's master, if that role is stopped while a node is booting.
+ *
+ * A master that boots before its voters is stopped for lack of quorum, and Pacemaker starts nothing while a
+ * fencing is pending. It does run probes, in which the master resumes its role (`resumeRoleAfterColdStart`).
+ * Scenario: `a-master-that-boots-first-does-not-wait-for-the-slowest-node`.
+ */
+async function reprobeStoppedMaster(env: Env, { next, state, placement }: HoldAssessment): Promise<void> {
+  const ssconf = readSsconf(env.files).value;
+  if (next.reason !== 'boot' || ssconf === undefined || placement === undefined) return;
+
+  const master = findPacemakerNode(state.nodes, ssconf.nodeList, ssconf.masterNode);
+  if (master === undefined) return;
+
+  const resource = findResumableMasterResource(master, placement);
+  if (resource !== undefined) await reprobeResource(env, resource, master.name, TIMEOUT_MS);
 }
 
 /**
@@ -141,7 +195,11 @@ async function recordHold(
 }
 
 /** Decides whether the fencing of a node should wait now. Returns undefined if Pacemaker does not answer. */
-async function assessHold(env: Env, node: string): Promise<HoldAssessment | undefined> {
+async function assessHold(
+  env: Env,
+  node: string,
+  power: PowerStatus['kind'] | undefined,
+): Promise<HoldAssessment | undefined> {
   const [answer, properties, placement] = await Promise.all([
     queryClusterState(env, TIMEOUT_MS),
     queryGanetiHaProperties(env, TIMEOUT_MS),
@@ -162,12 +220,16 @@ async function assessHold(env: Env, node: string): Promise<HoldAssessment | unde
 
   const isAnswering = await askIfAnswering(env, findPrimaryIp(node, state, ssconf), previous);
   const overrides = parseOverridesFromProperties(properties.value);
+  const upMs = readUptimeMs(env) ?? Infinity;
   const decision = decideFencingDelay({
     node,
     state,
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     isAnswering,
-    isAfterRestart: previous?.reason === 'restart' || isNodeAbsentSinceQuorumFormed(node, state, placement),
+    isAfterRestart: previous?.reason === 'restart' || hasQuorumJustReturned(state, placement),
+    isUnseen: isHeldForBoot(previous, nowMs) || isNodeUnseenSinceClusterStart(node, state, placement, upMs),
+    power,
+    waitedMs: waitedMs ?? 0,
     isHeld: isFencingDelayActive(previous, nowMs),
     hasTimeLeft: (waitedMs ?? 0) < readNodeRejoinTimeoutMs(clusterTags),
   });
@@ -175,7 +237,8 @@ async function assessHold(env: Env, node: string): Promise<HoldAssessment | unde
   const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
   const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
   const reason = decision.kind === 'hold' ? decision.reason : (previous?.reason ?? 'answers');
-  return { decision, previous, next: { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs } };
+  const next = { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs };
+  return { decision, previous, next, state, placement };
 }
 
 function findPrimaryIp(
@@ -216,12 +279,14 @@ export async function predictFencingTime(
   const heldFor = findFencingDelayReason({
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     canWait: waitMs > 0 && pacemaker?.type === 'member',
-    isAfterRestart: noticedMs === null,
+    isUnseen: noticedMs === null,
+    isAfterRestart: false,
     isAnswering: await askIfAnswering(env, primaryIps.get(node)),
   });
 
   const sinceMs = noticedMs ?? nowMs;
   if (heldFor === undefined) return { atMs: sinceMs };
+  if (heldFor === 'boot') return { atMs: sinceMs + Math.max(waitMs, BOOT_GRACE_MS), heldFor };
   if (heldFor !== 'pause') return { atMs: sinceMs + waitMs, heldFor };
 
   const pauseEndsMs = overrides.kind === 'ok' ? overrides.value.pauses.map(({ untilMs = 0 }) => untilMs) : [];

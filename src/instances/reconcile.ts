@@ -1,5 +1,6 @@
 // Acts on a snapshot of the instances: cleans up migrations, reconnects mirrors, records shutdowns by users.
 
+import { isMemberAndNotShuttingDown } from '../cluster/rules/members.ts';
 import { hasNodeStateReason } from '../cluster/rules/node-state.ts';
 import {
   type ConfiguredInstance,
@@ -159,8 +160,13 @@ async function planMirrorJobs(
   const { instances, access, records } = snapshot;
   const isReachable = createReachableTest(snapshot);
   const jobsOf = groupJobsByInstance(snapshot.jobs);
+  const isStaying = await createStayingTest(request);
   const idle = request.instances.filter(
-    (instance) => instance.template === 'drbd' && !jobsOf.has(instance.name) && isReachable(instance),
+    (instance) =>
+      instance.template === 'drbd' &&
+      !jobsOf.has(instance.name) &&
+      isReachable(instance) &&
+      isStaying(instance),
   );
 
   // Query past migrations and failovers only for `StandAlone` mirrors, to learn whether a failed migration
@@ -233,6 +239,25 @@ function createReachableTest(snapshot: InstancesSnapshot): (instance: Configured
 
   return ({ primary, secondaries }) =>
     [primary, ...secondaries].every((node) => online.has(node) && answers.get(node)?.kind === 'answered');
+}
+
+/**
+ * Returns a function that tells whether no node of an instance may be shutting down.
+ *
+ * Such a node disconnects its mirrors on purpose, and its noded may still answer after it has left Pacemaker.
+ * A job would fail halfway, and Ganeti would then record the disks of the running guest as inactive.
+ * Scenario: `no-job-undoes-the-shutdown-of-a-secondary-node`.
+ */
+async function createStayingTest({
+  membership,
+}: ReconcileRequest): Promise<(instance: ConfiguredInstance) => boolean> {
+  const { states } = await membership;
+  const isLeaving = (name: string): boolean => {
+    const node = states.get(name);
+    return node?.state === 'member' ? !isMemberAndNotShuttingDown(node) : node?.state === 'left';
+  };
+
+  return ({ primary, secondaries }) => ![primary, ...secondaries].some(isLeaving);
 }
 
 /**

@@ -2,6 +2,7 @@
 // `ganeti-shutdown.service`.
 
 import { observeClusterForCli } from '../cluster/observe.ts';
+import { isBootAwaited } from '../cluster/rules/booting.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
@@ -16,6 +17,7 @@ import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import { SHUTDOWN_ALLOWED_ATTRIBUTE, SHUTTING_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
+import type { ClusterState } from '../pacemaker/crm-mon.ts';
 import { takeDeviceDown } from '../permissions/drbd.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { standByForShutdown } from '../permissions/nodes.ts';
@@ -87,6 +89,10 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
 
   const id = String(env.clock.now());
   const cluster = await observeClusterForCli(env, ssconf.nodeList);
+
+  // Standby would make Pacemaker move this node's fence device, whose start then waits for the fencing.
+  if (isBeingFenced(cluster, me)) return env.log('info', 'this node goes down: it is being fenced');
+
   const announced = await announce(env, findNode(cluster, me).pacemaker?.name ?? '', id);
   if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
 
@@ -190,13 +196,28 @@ async function observeDeparture(shutdown: Shutdown): Promise<ShutdownFacts> {
   }
 
   return {
-    standstill: cluster.answer.value.quorum ? undefined : 'this partition has no quorum',
+    isBeingFenced: isBeingFenced(cluster, me),
+    standstill: explainStandstill(cluster.answer.value),
     hasAgents: placement.instances.some(
       ({ nodes, unmanaged, blocked }) => nodes.includes(pacemakerName) && !unmanaged && !blocked,
     ),
     master: locateMasterRole(shutdown, cluster, placement, pacemakerName),
     migration,
   };
+}
+
+function isBeingFenced(cluster: ClusterSnapshot, node: string): boolean {
+  return findNode(cluster, node).fencings.some(
+    ({ status, action }) => status === 'pending' && action !== 'on',
+  );
+}
+
+/** Returns why Pacemaker cannot move any resource, or undefined if it can. */
+function explainStandstill({ quorum, fenceEvents }: ClusterState): string | undefined {
+  if (!quorum) return 'this partition has no quorum';
+
+  // Scenario: `a-second-ups-shutdown-does-not-wait-for-a-booting-node`.
+  return isBootAwaited(fenceEvents) ? 'Pacemaker waits for a node to boot' : undefined;
 }
 
 /** Determines whether the master role runs on another node, is still moving, or has nowhere to go. */

@@ -57,6 +57,7 @@ import {
   toActionFailure,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { isHeldForBoot, readFencingDelayRecords } from '../pacemaker/fencing-delays.ts';
 import { queryQuorum } from '../pacemaker/membership.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
@@ -110,7 +111,42 @@ export async function confirmMasterRoleWithPeers(
     }
   }
 
+  if (context.call.probe && state === 'stepped-down' && role.kind === 'confirmed') {
+    const hasResumed = await resumeRoleAfterColdStart(context, role);
+    if (hasResumed) return await reportRole(context, role, 'none');
+  }
+
   return await reportRole(context, role, state);
+}
+
+/** The part of a probe's timeout that starting the master daemons leaves to the rest of the probe. */
+const PROBE_RESERVE_MS = 12_000;
+
+/**
+ * Restarts the daemons of a confirmed master while the cluster waits for another node to boot, and returns
+ * whether they work. Pacemaker calls no `start` during that wait.
+ *
+ * The absent node is not fenced, so only what ganeti-watcher would do is allowed: the daemons must win
+ * Ganeti's vote, and the role never moves to another node.
+ * Scenario: `a-master-that-boots-first-does-not-wait-for-the-slowest-node`.
+ */
+async function resumeRoleAfterColdStart(context: ActionContext, self: OwnNodeIdentity): Promise<boolean> {
+  const { env, call } = context;
+  const isNodeBooting = [...readFencingDelayRecords(env).values()].some((hold) =>
+    isHeldForBoot(hold, env.clock.now()),
+  );
+  if (!isNodeBooting) return false;
+
+  const deadline = startDeadline(env.clock, call.timeoutMs, PROBE_RESERVE_MS);
+  const quorum = await queryQuorum(env, QUORUM_TIMEOUT_MS);
+  if (quorum.value !== true) return false;
+
+  const steps = await gatherRoleFactsAndDecide(context, (facts) => decideDaemonRestart(facts, self));
+  const keepsVote = steps.actions.every((action) => action.do === 'start-master-daemons' && !action.noVoting);
+  if (!keepsVote) return false;
+
+  const result = await applyStart(context, self, steps, deadline);
+  return result.code === ExitCode.success;
 }
 
 /**

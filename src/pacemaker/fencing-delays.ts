@@ -10,7 +10,8 @@ import { CIB_FILE } from './cib.ts';
 export const FENCING_DELAY_REASON_TEXTS = {
   pause: 'by a pause',
   answers: 'for a node that still answered',
-  restart: 'just after a start of the cluster or a loss of quorum',
+  restart: 'just after a loss of quorum',
+  boot: 'for a node that may be booting',
 } as const;
 
 export type FencingDelayReason = keyof typeof FENCING_DELAY_REASON_TEXTS;
@@ -78,7 +79,7 @@ export function formatFencingDelayRecord({
 
 /** Parses the cluster property that records a fencing delay. Returns undefined if the value is malformed. */
 export function parseFencingDelayRecord(value = ''): FencingDelayRecord | undefined {
-  if (!/^(held|returned|over) (pause|answers|restart)( \d+){4}$/.test(value)) return undefined;
+  if (!/^(held|returned|over) (pause|answers|restart|boot)( \d+){4}$/.test(value)) return undefined;
 
   const [state, reason, ...numbers] = value.split(' ') as [
     FencingDelayRecord['state'],
@@ -95,6 +96,11 @@ export function parseFencingDelayRecord(value = ''): FencingDelayRecord | undefi
  */
 export function isFencingDelayActive(hold: FencingDelayRecord | undefined, nowMs: number): boolean {
   return hold?.state === 'held' && Math.abs(nowMs - hold.writtenMs) <= REFUSES_MS.held;
+}
+
+/** Whether ganeti-ha is delaying a node's fencing now, because the node may be booting. */
+export function isHeldForBoot(hold: FencingDelayRecord | undefined, nowMs: number): boolean {
+  return hold?.reason === 'boot' && isFencingDelayActive(hold, nowMs);
 }
 
 /**

@@ -7,6 +7,7 @@ import {
   cleanUpFailedStarts,
   cleanUpResources,
   enableResource,
+  refreshResource,
   resetFailCounts,
   resumeCibWrites,
   runCibChangeCommand,
@@ -26,6 +27,9 @@ export function configurePacemaker(
 
 /** Makes Pacemaker probe failed resources again, unless it is busy. Returns whether the cleanup was done. */
 export const clearFailedResources = declareAlwaysAllowed('clear-failures', cleanUpResources);
+
+/** Makes Pacemaker probe a resource on one node again, whether it has failed or not. */
+export const reprobeResource = declareAlwaysAllowed('clear-failures', refreshResource);
 
 /** Lets a resource start again on the nodes where its start has failed. */
 export const clearFailedStarts = declareAlwaysAllowed('clear-failures', cleanUpFailedStarts);

@@ -24,7 +24,7 @@ const FENCING_REQUEST = v.object({
   reason: v.nullable(v.string()),
 });
 
-const HOLD_REASON = v.picklist(['pause', 'answers', 'restart']);
+const HOLD_REASON = v.picklist(['pause', 'answers', 'restart', 'boot']);
 
 /** The schema of a fencing that was skipped because the cluster was in observe mode. */
 const WITHHELD = v.object({ atMs: TIME, heldFor: v.optional(HOLD_REASON), wasMaster: v.boolean() });

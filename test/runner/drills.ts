@@ -25,7 +25,7 @@ const HEAVY =
   drbd-two-nodes
   observe-only drbd-setup upgrades maintenance file-server shunning failure-reporting configuration-drift
   volume-groups ipv6 unfenced uneven-nodes unprivileged-attacks no-majority drbd-planned replaced-master
-  wrong-fence-devices drbd-policy rack-switch`.split(/\s+/);
+  wrong-fence-devices drbd-policy rack-switch cold-start`.split(/\s+/);
 
 const LOG_FILE = 'build/drills.log';
 const TIMES_FILE = 'build/drill-times.tsv';

@@ -1,6 +1,7 @@
 // Decides whether a fencing that Pacemaker has requested proceeds, is delayed, or is canceled. These
 // decisions never serve as proof that a node is off.
 
+import type { PowerStatus } from '../../fencing/power-status.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { parseFencingRequester } from '../../pacemaker/fencing.ts';
@@ -10,6 +11,7 @@ import {
   type FencingDelayRecord,
   isFencingDelayActive,
 } from '../../pacemaker/fencing-delays.ts';
+import { BOOT_GRACE_MS, mayStillBeBooting } from './booting.ts';
 
 /** The facts that determine whether the fencing of a node is delayed. */
 export interface FencingDelayFacts {
@@ -19,7 +21,13 @@ export interface FencingDelayFacts {
   readonly isPaused: boolean;
   /** Whether noded on the node answers with the cluster's certificate. */
   readonly isAnswering: boolean;
-  /** Whether the node has been missing since the cluster started or regained quorum. */
+  /** Whether the node has not been seen since the cluster started. */
+  readonly isUnseen: boolean;
+  /** What the node's fence devices have reported during this attempt, or undefined if they were not asked. */
+  readonly power: PowerStatus['kind'] | undefined;
+  /** How long the fencing has been delayed so far. */
+  readonly waitedMs: number;
+  /** Whether the node has been missing since the cluster regained quorum. */
   readonly isAfterRestart: boolean;
   /** Whether this fencing attempt, or the one just before it, has already been delayed. */
   readonly isHeld: boolean;
@@ -30,13 +38,14 @@ export interface FencingDelayFacts {
 /**
  * What to do with a pending fencing:
  * - `hold`: delay it.
+ * - `ask-power`: decide again with the node's power status.
  * - `fence`: let it proceed.
  * - `returned`: cancel it, because the node has rejoined.
  * - `outdated`: cancel it, because the cluster has changed since the request. Pacemaker may ask again.
  */
 export type FencingDelayDecision =
   | { readonly kind: 'hold'; readonly reason: FencingDelayReason }
-  | { readonly kind: 'fence' | 'returned' | 'outdated' };
+  | { readonly kind: 'ask-power' | 'fence' | 'returned' | 'outdated' };
 
 /** Decides whether a pending fencing proceeds, waits or is canceled. */
 export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecision {
@@ -45,7 +54,7 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
   if (target === undefined || !isOnlyPacemakerAsking(facts)) return { kind: 'fence' };
 
   // A lost remote node cannot return, because Pacemaker reconnects to it only after fencing it.
-  const canReturn = target.type === 'member';
+  const canReturn = target.type === 'member' || facts.isUnseen;
   const isCleanAgain = canReturn && !target.unclean;
   if (isCleanAgain && (target.online || target.pending)) return { kind: 'returned' };
 
@@ -55,7 +64,21 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
   if (facts.isHeld && (isMinority || isCalledOff)) return { kind: 'outdated' };
 
   const reason = findFencingDelayReason({ ...facts, canWait: canReturn && facts.hasTimeLeft });
-  return reason === undefined ? { kind: 'fence' } : { kind: 'hold', reason };
+  if (reason !== undefined) return { kind: 'hold', reason };
+
+  return facts.isUnseen ? decideOnUnseenNode(facts) : { kind: 'fence' };
+}
+
+/**
+ * Decides on a node that has not joined within `nodes.return-wait` after a start of the cluster. After a
+ * shutdown, that node may have the only current copy of its guests' data, so fencing it would keep them down.
+ * Scenario: `after-a-ups-shutdown-a-slow-node-keeps-its-power`.
+ */
+function decideOnUnseenNode({ power, waitedMs }: FencingDelayFacts): FencingDelayDecision {
+  // The fence devices are asked only while their answer can make a difference.
+  if (!mayStillBeBooting(power, waitedMs)) return { kind: 'fence' };
+
+  return power === undefined ? { kind: 'ask-power' } : { kind: 'hold', reason: 'boot' };
 }
 
 /**
@@ -64,13 +87,14 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
  * @param facts.canWait Whether the node could still return in time.
  */
 export function findFencingDelayReason(
-  facts: Pick<FencingDelayFacts, 'isPaused' | 'isAfterRestart' | 'isAnswering'> & {
+  facts: Pick<FencingDelayFacts, 'isPaused' | 'isUnseen' | 'isAfterRestart' | 'isAnswering'> & {
     readonly canWait: boolean;
   },
 ): FencingDelayReason | undefined {
   // Scenario: `a-pause-holds-back-the-fencing-until-it-ends`.
   if (facts.isPaused) return 'pause';
   if (!facts.canWait) return undefined;
+  if (facts.isUnseen) return 'boot';
 
   // Scenario: `a-node-that-is-late-after-a-loss-of-quorum-keeps-its-power`.
   if (facts.isAfterRestart) return 'restart';
@@ -92,22 +116,37 @@ function isOnlyPacemakerAsking({ node, state }: FencingDelayFacts): boolean {
 }
 
 /**
- * Whether `node` has been missing ever since the cluster started or regained quorum.
+ * Whether Pacemaker wants to fence `node` because it has not seen that node since the cluster started.
+ *
+ * @param upMs The uptime of this host.
+ */
+export function isNodeUnseenSinceClusterStart(
+  node: string,
+  { nodes }: ClusterState,
+  placement: ResourcePlacement | undefined,
+  upMs: number,
+): boolean {
+  const target = nodes.find(({ name }) => name === node);
+  if (target?.unclean !== true || target.online) return false;
+  if (target.type === 'member') return !target.expectedUp;
+
+  // Pacemaker never sets `expected_up` for a remote node. One that was lost still has its node agent listed.
+  // Scenario: `a-remote-node-that-boots-slowly-is-not-switched-off`.
+  const hasNoAgent = placement?.instances.every((agent) => !agent.nodes.includes(node)) === true;
+  return hasNoAgent && upMs < BOOT_GRACE_MS;
+}
+
+/**
+ * Whether the missing nodes have been missing ever since the cluster regained quorum.
  *
  * If `ganeti-node` runs on no member, quorum has only just returned: Pacemaker stops that resource when
  * quorum is lost, and restarts it only after fencing the missing nodes. A test by elapsed time would wrongly
  * include a node that rejoined and then died.
  */
-export function isNodeAbsentSinceQuorumFormed(
-  node: string,
+export function hasQuorumJustReturned(
   { nodes }: ClusterState,
   placement: ResourcePlacement | undefined,
 ): boolean {
-  const isStartupFencing = nodes.some(
-    ({ name, unclean, expectedUp }) => name === node && unclean && !expectedUp,
-  );
-  if (isStartupFencing) return true;
-
   const agents =
     placement?.instances.filter(({ type, disabled }) => type === 'ganeti-node' && !disabled) ?? [];
 

@@ -7,6 +7,8 @@ import type { Device } from '../../drbd/rules/device.ts';
 export interface ShutdownFacts {
   /** Why Pacemaker cannot move any resource, or undefined if it can. */
   readonly standstill: string | undefined;
+  /** Whether a fencing of this node is pending. */
+  readonly isBeingFenced?: boolean;
   /** Whether Pacemaker still has to stop one of our agents on this node. */
   readonly hasAgents: boolean;
   /**
@@ -37,11 +39,17 @@ export interface ShutdownDecision {
  * Scenario: `the-master-role-moves-before-a-plain-reboot`.
  */
 export function decideWhetherShutdownMustWait({
+  isBeingFenced,
   standstill,
   hasAgents,
   master,
   migration,
 }: ShutdownFacts): ShutdownDecision {
+  // Some BMCs turn "off" into a press of the power button. The fencing then waits for this shutdown, and
+  // Pacemaker moves nothing before that fencing has ended.
+  // Scenario: `a-shutdown-does-not-wait-while-its-node-is-being-fenced`.
+  if (isBeingFenced) return { kind: 'go', text: 'it is being fenced' };
+
   if (standstill !== undefined) return { kind: 'go', text: `nothing moves, because ${standstill}` };
   if (hasAgents) return { kind: 'wait', text: 'Pacemaker stops the agents of this node' };
   if (master === 'moving') return { kind: 'wait', text: 'another node becomes master' };

@@ -4,6 +4,7 @@
 // the booting nodes cannot elect a master of their own, even if they are still cut off. The working master
 // starts nothing on an offline node. For an online node, `addSnapshotToFencingHistory` ends the proof of fencing.
 
+import { BOOT_GRACE_MS } from '../../cluster/rules/booting.ts';
 import { hasStaleFencingProof, isPoweredOffByFencing } from '../../cluster/rules/dead.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
@@ -21,7 +22,6 @@ import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import { findMarkOfflineJobsWithoutPowerOff, hasUnfinishedJob } from './jobs.ts';
-import { BOOT_GRACE_MS } from './missing.ts';
 import type { NodePassPlan } from './plan.ts';
 import {
   findAdministratorClaim,

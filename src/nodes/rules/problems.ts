@@ -1,5 +1,6 @@
 // Describes the problems of nodes, for both the monitor on the master and the health assessment.
 
+import { isBootAwaited } from '../../cluster/rules/booting.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
 import {
@@ -257,6 +258,9 @@ function adviseOnFencing(
   }
 
   const { fencings } = findNode(cluster, node);
+  if (rule === 'fencing' && isBootAwaited(fencings)) {
+    return advise('Wait for it to boot. If it will not, cut its power', `gnt-ha fence ${node}`);
+  }
   if (rule === 'fencing') {
     const isHeldByPause = fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause');
     return isHeldByPause

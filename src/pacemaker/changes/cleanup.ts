@@ -32,6 +32,14 @@ export async function cleanUpResources(env: Env, ids: readonly string[], node?: 
 }
 
 /**
+ * Makes Pacemaker forget the state of a resource on one node, and probe it again. The caller must ensure that
+ * Pacemaker cannot start the resource meanwhile (see `cleanUpFailedStarts`).
+ */
+export async function refreshResource(env: Env, id: string, node: string, timeoutMs: number): Promise<void> {
+  await runTool(env, ['crm_resource', '--refresh', '--node', node, '--resource', id], timeoutMs);
+}
+
+/**
  * Deletes the fail counts that keep a resource from starting on the given nodes, and returns whether any
  * deletion worked.
  *

@@ -85,11 +85,39 @@ export function diagnoseInstance(instance: RepairInstance, given: InstanceNodes)
   }
 
   const expected = diagnoseByNodes(instance, primary, nodes);
-  const diagnosis = refineDiagnosisByGuestState(expected, instance, primary);
+  const diagnosis =
+    findStartWithoutSecondary(instance, primary, secondary) ??
+    refineDiagnosisByGuestState(expected, instance, primary);
 
   const isStart = diagnosis.kind === 'broken' && diagnosis.step === 'start';
   if (isStart) return { ...diagnosis, escape: findEscape(instance, nodes) };
   return findNodeOff(diagnosis, nodes) ?? diagnosis;
+}
+
+/**
+ * Returns the start of a guest whose secondary node is still booting after a cold start, if nothing else
+ * speaks against it. The copy on the primary node is checked as for any other start.
+ * Scenario: `after-a-ups-shutdown-a-slow-node-keeps-its-power`.
+ */
+function findStartWithoutSecondary(
+  instance: RepairInstance,
+  primary: RepairNode,
+  secondary: RepairNode | undefined,
+): InstanceDiagnosis | undefined {
+  const { observed } = instance;
+  const isPrimaryUp = primary.state === 'online' || primary.state === 'drained';
+  if (secondary?.isBooting !== true || !isPrimaryUp || observed.state.kind !== 'down') return undefined;
+
+  // An outdated copy is never accepted here, because the newer one is about to return.
+  // Scenario: `a-guest-waits-for-a-slow-node-that-has-its-newer-copy`.
+  const { waitsFor: _secondary, ...state } = observed.state;
+  const alone = { ...instance, mayUseOldCopy: false, observed: { ...observed, state } };
+  const diagnosis = refineDiagnosisByGuestState(
+    { kind: 'healthy', because: 'its primary node is up' },
+    alone,
+    primary,
+  );
+  return diagnosis.kind === 'broken' ? diagnosis : undefined;
 }
 
 /**

@@ -1,6 +1,7 @@
 // Determines the state of a node for repairs from Ganeti's flags, Pacemaker's view, and whether the node
 // answers on the network.
 
+import { BOOT_GRACE_MS, isBootAwaited } from '../../cluster/rules/booting.ts';
 import { isDead } from '../../cluster/rules/dead.ts';
 import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attributes.ts';
 import { isRebootingOrPoweringOff } from '../../cluster/rules/members.ts';
@@ -10,7 +11,6 @@ import { determineOutageCause, findPowerOnSinceFencing } from '../../cluster/rul
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import { findLastReadmissionMs } from '../../ganeti/node-roles.ts';
-import { BOOT_GRACE_MS } from '../../nodes/rules/missing.ts';
 import { isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import type { RepairNode } from '../facts.ts';
 
@@ -35,6 +35,7 @@ export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): Repa
     group,
     tags,
     ...judged,
+    ...(evidence.state && isBootAwaited(evidence.state.fencings) && { isBooting: true }),
     ...(isRebootingOrPoweringOff(evidence.state) && { isGoingDown: true }),
     ...(findUnwritableDirectory(evidence.state?.pacemaker) !== undefined && { isSick: true }),
   };

@@ -19,8 +19,8 @@ export function findReasonToDelayReplaceSecondary(
   { primary, secondary = '', observed }: RepairInstance,
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
 ): RepairWaitExplanation | undefined {
-  const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
-  const isSecondaryOffline = state === 'dead' || state === 'offline-running';
+  const { state, isRetired, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
+  const isSecondaryOffline = state === 'dead' || state === 'offline-running' || isRetired === true;
   if (!isSecondaryOffline || changedMs === undefined) return undefined;
 
   // A drained primary node may be about to fail, so its instances need their second copy now.

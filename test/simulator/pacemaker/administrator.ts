@@ -70,8 +70,8 @@ interface NodeCommands {
 interface StatusCommands {
   /** Forgets failures on all nodes and probes failed resources again. Default: all resources. */
   cleanup(resource?: ResourceId): void;
-  /** Forgets failures on all nodes and probes the resources again, including healthy ones. */
-  refresh(resource?: ResourceId): void;
+  /** Forgets failures on one node or all, and probes the resources again, including healthy ones. */
+  refresh(resource?: ResourceId, node?: string): void;
   setAttribute(node: string, name: string, value: string | undefined): void;
 }
 
@@ -216,8 +216,8 @@ function createStatusCommands(cluster: Cluster, changed: (partition: Partition) 
       for (const partition of listPartitions(cluster.members)) resetFailures(partition, resource, false);
       for (const partition of listPartitions(cluster.members)) changed(partition);
     },
-    refresh: (resource) => {
-      for (const partition of listPartitions(cluster.members)) resetFailures(partition, resource, true);
+    refresh: (resource, node) => {
+      for (const partition of listPartitions(cluster.members)) resetFailures(partition, resource, true, node);
       for (const partition of listPartitions(cluster.members)) changed(partition);
     },
     setAttribute: (node, name, value) => {

@@ -164,8 +164,12 @@ export function resetFailures(
   partition: Partition,
   selected: ResourceId | undefined,
   isRefresh: boolean,
+  onlyNode?: string,
 ): void {
-  for (const { history } of partition.nodes.values()) {
+  const nodes = [...partition.nodes.values()].filter(
+    ({ member }) => member.name === (onlyNode ?? member.name),
+  );
+  for (const { history } of nodes) {
     for (const resource of selected === undefined ? RESOURCES : [selected]) {
       const recorded = getResourceRecord(history, resource);
       const { failed, failCount, banned, fatal, stopFailed } = recorded;

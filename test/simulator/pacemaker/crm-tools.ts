@@ -237,10 +237,7 @@ export function addCrmPrograms(
   cluster: Cluster,
   changed: (partition: Partition) => void,
   setPermanent: (node: string, name: string, value: string | undefined) => void,
-  {
-    cleanUp,
-    cancelWaitForAll,
-  }: { cleanUp(resource: ResourceId): void; cancelWaitForAll(host: SimHost): void },
+  { cancelWaitForAll, ...resets }: ResourceResets & { cancelWaitForAll(host: SimHost): void },
 ): void {
   const { world, members, faults } = cluster;
   const memberOf = (host: SimHost): Member | undefined =>
@@ -286,7 +283,7 @@ export function addCrmPrograms(
   addProgram('crm_simulate', CRM_MON_MS, ({ partition, args }) =>
     exited(0, simulateFailure(cluster, partition, args)),
   );
-  addProgram('crm_resource', SMALL_PROGRAM_MS, (call) => runCrmResource(call, cleanUp));
+  addProgram('crm_resource', SMALL_PROGRAM_MS, (call) => runCrmResource(call, resets));
   addProgram('crmadmin', SMALL_PROGRAM_MS, runCrmadmin);
 }
 
@@ -389,8 +386,17 @@ function runCibadmin(call: ProgramCall): CommandOutcome | Promise<CommandOutcome
   return exited(0, formatCrmConfig(cluster.configuration, member));
 }
 
-function runCrmResource({ args }: ProgramCall, cleanUp: (resource: ResourceId) => void): CommandOutcome {
+interface ResourceResets {
+  cleanUp(resource: ResourceId): void;
+  refresh(resource: ResourceId, node: string | undefined): void;
+}
+
+function runCrmResource({ args }: ProgramCall, { cleanUp, refresh }: ResourceResets): CommandOutcome {
   const resource = RESOURCES.find((id) => id === parseOptions(args).get('--resource'));
+  if (args.includes('--refresh') && resource !== undefined) {
+    refresh(resource, parseOptions(args).get('--node'));
+    return exited(0, '');
+  }
   if (args.includes('--cleanup') && resource !== undefined) {
     cleanUp(resource);
     return exited(0, '');

@@ -58,6 +58,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   };
   addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute, {
     cleanUp: pacemaker.cleanup,
+    refresh: pacemaker.refresh,
     cancelWaitForAll: (host) => corosync.cancelWaitForAll(host),
   });
   addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });

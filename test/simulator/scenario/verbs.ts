@@ -14,6 +14,7 @@ import {
   onOffVerb,
   parseDurationArgument,
   parseHostArgument,
+  type SimCluster,
   type Verb,
   VerbError,
   type Verbs,
@@ -113,6 +114,22 @@ const hostVerbs: Verbs = {
 };
 
 /** Commands for Pacemaker. */
+function powerOffBySystemd({ world, ganeti, pacemaker }: SimCluster, host: SimHost, delayMs: number): void {
+  world.start(host, {
+    vars: {},
+    timeoutMs: 27 * 60_000,
+    run: async (env) => {
+      await prepareHostForShutdown({ ...env, log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`) });
+      if (delayMs > 0) await env.clock.sleep(delayMs);
+
+      for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const) {
+        ganeti.stopDaemon(host.name, daemon);
+      }
+      pacemaker.shutdownHost(host.name);
+    },
+  });
+}
+
 const pacemakerVerbs: Verbs = {
   shutdown: forEachHost('HOST…', 'the host shuts down cleanly', ({ pacemaker }, { name }) =>
     pacemaker.shutdownHost(name),
@@ -120,23 +137,14 @@ const pacemakerVerbs: Verbs = {
   'systemctl-poweroff': forEachHost(
     'HOST…',
     'as under systemd: ganeti-shutdown.service is stopped, then Ganeti and Pacemaker stop in parallel',
-    ({ world, ganeti, pacemaker }, host) => {
-      world.start(host, {
-        vars: {},
-        timeoutMs: 27 * 60_000,
-        run: async (env) => {
-          await prepareHostForShutdown({
-            ...env,
-            log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`),
-          });
-          for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const) {
-            ganeti.stopDaemon(host.name, daemon);
-          }
-          pacemaker.shutdownHost(host.name);
-        },
-      });
-    },
+    (cluster, host) => powerOffBySystemd(cluster, host, 0),
   ),
+  'slow-poweroff': {
+    usage: 'HOST DURATION',
+    description: 'like systemctl-poweroff, but Ganeti and Pacemaker stop only after DURATION',
+    act: (cluster, [host, duration = '']) =>
+      powerOffBySystemd(cluster, parseHostArgument(cluster.world, host), parseDurationArgument(duration)),
+  },
   'edit-cib': {
     usage: 'HOST COUNT',
     description: 'a script there changes a custom cluster property COUNT times, even without quorum',

@@ -169,7 +169,7 @@ describe('a hold', () => {
 
   it('is recorded and logged again when its reason changes', async () => {
     const { log, record } = await attempt({ shown: [LOST, showFencing({ expectedUp: false })] });
-    assert.deepEqual([log.length, record?.reason], [2, 'restart']);
+    assert.deepEqual([log.length, record?.reason], [2, 'boot']);
   });
 
   it('ends in fencing when all attempts together have used up the wait', async () => {
@@ -239,7 +239,7 @@ describe('the predicted fencing', () => {
   });
 
   it('waits for a node that has been missing since the start', async () => {
-    assert.equal((await predict(await idleCluster(), null)).heldFor, 'restart');
+    assert.equal((await predict(await idleCluster(), null)).heldFor, 'boot');
   });
 
   it('does not wait for a remote node, or if the wait is switched off', async () => {
@@ -257,4 +257,15 @@ describe('the predicted fencing', () => {
     const atMs = await cluster.on('h1', pause);
     assert.deepEqual(await predict(cluster), { atMs, heldFor: 'pause' });
   });
+});
+
+describe('a node that may be booting', () => {
+  for (const program of ['crm_mon', 'crm_attribute']) {
+    it(`keeps its power if ${program} fails, but only while its record is fresh`, async () => {
+      const wrap = (env: Env) => withoutProgram(env, program);
+      const fresh = await attempt({ stored: { reason: 'boot' }, wrap });
+      const expired = await attempt({ stored: { reason: 'boot', writtenMs: 0 }, wrap });
+      assert.deepEqual([fresh.outcome, expired.outcome], ['refuse', 'fence']);
+    });
+  }
 });

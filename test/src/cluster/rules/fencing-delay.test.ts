@@ -2,11 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { BOOT_GRACE_MS } from '../../../../src/cluster/rules/booting.ts';
 import {
   computeElapsedFencingDelayMs,
   decideFencingDelay,
   type FencingDelayFacts,
-  isNodeAbsentSinceQuorumFormed,
+  hasQuorumJustReturned,
+  isNodeUnseenSinceClusterStart,
 } from '../../../../src/cluster/rules/fencing-delay.ts';
 import type { ResourceAgentInstance } from '../../../../src/pacemaker/cib.ts';
 import type { ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
@@ -32,6 +34,7 @@ interface Given extends Partial<Omit<FencingDelayFacts, 'state'>>, Partial<Clust
 
 const PAUSED = { isPaused: true };
 const HELD = { ...PAUSED, isHeld: true };
+const LATE = { isUnseen: true, hasTimeLeft: false };
 const REMOTE = { type: 'remote' };
 
 describe('the fencing of a lost node', () => {
@@ -39,6 +42,13 @@ describe('the fencing of a lost node', () => {
     ['goes on', {}, 'fence'],
     ['waits for a pause, however long', { ...PAUSED, hasTimeLeft: false }, 'pause'],
     ['waits after a restart', { isAfterRestart: true, isAnswering: true }, 'restart'],
+    ['waits briefly after a cold start, even without power', { isUnseen: true, power: 'off' }, 'boot'],
+    ['depends on the power after that', LATE, 'ask-power'],
+    ['waits for a node that has power', { ...LATE, power: 'on', waitedMs: BOOT_GRACE_MS - 1 }, 'boot'],
+    ['waits for a node whose BMC is silent', { ...LATE, power: 'no-answer' }, 'boot'],
+    ['waits for a remote node that was never connected', { isUnseen: true, b: REMOTE }, 'boot'],
+    ['goes on for a node that stays off', { ...LATE, power: 'off' }, 'fence'],
+    ['goes on after the time of a boot', { ...LATE, waitedMs: BOOT_GRACE_MS }, 'fence'],
     ['waits while the node answers', { isAnswering: true }, 'answers'],
     ['goes on when that time is over', { isAnswering: true, hasTimeLeft: false }, 'fence'],
     ['does not wait for a remote node, which cannot return', { isAnswering: true, b: REMOTE }, 'fence'],
@@ -79,7 +89,15 @@ describe('the fencing of a lost node', () => {
       const nodes = [pacemakerNode('a'), pacemakerNode('b', { online: false, unclean: true, ...given.b })];
       const state = clusterStateOf({ nodes, fenceEvents: [ASKED], ...given });
       const flags = { isPaused: false, isAnswering: false, isAfterRestart: false, isHeld: false };
-      const decision = decideFencingDelay({ node: 'b', state, ...flags, hasTimeLeft: true, ...given });
+      const boot = { isUnseen: false, power: undefined, waitedMs: 0 };
+      const decision = decideFencingDelay({
+        node: 'b',
+        state,
+        ...flags,
+        ...boot,
+        hasTimeLeft: true,
+        ...given,
+      });
       assert.equal(decision.kind === 'hold' ? decision.reason : decision.kind, expected);
     });
   }
@@ -102,15 +120,7 @@ describe('a node', () => {
     ResourceAgentInstance[] | undefined,
     boolean,
   ])[] = [
-    ['that the DC has never seen is missing since a restart', [{}, { expectedUp: false }], ON_A, true],
-    ['that dies beside running agents is not', [{}, {}, {}], ON_A, false],
-    [
-      'is not, because of another node that was never seen',
-      [{}, {}, { unclean: true, expectedUp: false }],
-      ON_A,
-      false,
-    ],
-    ['that has left cleanly is not', [{}, { unclean: false, expectedUp: false }], ON_A, false],
+    ['that dies beside running agents is not missing since a loss of quorum', [{}, {}, {}], ON_A, false],
     ['is if no agent runs', [{}, {}], STOPPED, true],
     [
       'is if only the master role runs',
@@ -131,7 +141,27 @@ describe('a node', () => {
         pacemakerNode('abc'.charAt(index), { ...(index === 1 && lost), ...own }),
       );
       const placement = instances && { instances, bans: [], brokenDevices: [] };
-      assert.equal(isNodeAbsentSinceQuorumFormed('b', clusterStateOf({ nodes }), placement), expected);
+      assert.equal(hasQuorumJustReturned(clusterStateOf({ nodes }), placement), expected);
+    });
+  }
+
+  const ON_B = [AGENT, { ...AGENT, nodes: ['b'] }];
+  for (const [title, flags, instances, upMs, expected] of [
+    ['that the DC does not expect is unseen since the cluster started', {}, ON_A, BOOT_GRACE_MS, true],
+    ['that was a member is not unseen', { expectedUp: true }, ON_A, 0, false],
+    ['that has left cleanly is not unseen', { unclean: false }, ON_A, 0, false],
+    ['that is online is not unseen', { online: true }, ON_A, 0, false],
+    ['that Pacemaker does not list is not unseen', { name: 'c' }, ON_A, 0, false],
+    ['that is remote and has no agent is unseen', REMOTE, ON_A, 0, true],
+    ['that is remote is not unseen long after the boot', REMOTE, ON_A, BOOT_GRACE_MS, false],
+    ['that is remote is not unseen if it has an agent', REMOTE, ON_B, 0, false],
+    ['that is remote is not unseen if the resources are unknown', REMOTE, undefined, 0, false],
+  ] as const) {
+    it(title, () => {
+      const target = pacemakerNode('b', { online: false, unclean: true, expectedUp: false, ...flags });
+      const state = clusterStateOf({ nodes: [pacemakerNode('a'), target] });
+      const placement = instances && { instances, bans: [], brokenDevices: [] };
+      assert.equal(isNodeUnseenSinceClusterStart('b', state, placement, upMs), expected);
     });
   }
 });

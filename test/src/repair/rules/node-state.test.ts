@@ -240,3 +240,14 @@ describe('an instance that is down', () => {
 
 it('a node without a Pacemaker name has the state of its flags, whatever else is known', () =>
   assert.equal(stateOf(ONLINE, withRules('h2', 'unknown not-mapped standby')), 'online'));
+
+describe('a lost node counts as booting', () => {
+  it('only while its fencing waits for a boot', () => {
+    const event = { id: '', target: 'h2', action: 'off', status: 'pending', client: '', origin: '' } as const;
+    const flags = (['boot', 'pause'] as const).map((heldFor) => {
+      const state = { ...observed('lost', 'fencing-under-way'), fencings: [{ ...event, heldFor }] };
+      return toRepairNode(ONLINE, { state, needsFencingProof: true, answer: undefined }).isBooting;
+    });
+    assert.deepEqual(flags, [true, undefined]);
+  });
+});
