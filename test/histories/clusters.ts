@@ -40,6 +40,7 @@ function makeCluster(nodes: number, variant: HistoryCluster['variant']): History
 
 export const CLUSTERS: readonly HistoryCluster[] = [
   ...[2, 3, 5].flatMap((nodes) => [makeCluster(nodes, 'armed'), makeCluster(nodes, 'observing')]),
+  makeCluster(2, 'quorum-device'),
   makeCluster(3, 'readmitting'),
 ];
 

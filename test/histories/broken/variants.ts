@@ -59,4 +59,11 @@ export const VARIANTS: readonly Variant[] = [
     scope: 'power',
     finds: /^advice: /m,
   },
+  {
+    name: 'switches-no-node-on',
+    replaces: ['nodes/rules/power-on.ts'],
+    cluster: '3-armed',
+    scope: 'power-on',
+    finds: /^outage: /m,
+  },
 ];
