@@ -58,7 +58,7 @@ export async function followAdvice(
   const waitsMs = [...WAITS_MS];
   const tried = new Set<string>();
   run.comparison = undefined;
-  if (run.hasTyped('stop-instance')) {
+  if (run.hasTyped(['stop-instance'])) {
     await bringNodesBack(run);
     await takeStep(run, { name: 'start', target: 'all' });
     await run.wait(EFFECT_MS);

@@ -32,19 +32,19 @@ export const EXCEPTIONS: readonly Exception[] = [
   },
   {
     name: 'noQuorum',
-    example: { cluster: '3-armed', history: 'power-off h1, power-off h3' },
-    applies: ({ run }) => listQuorateHosts(run).length === 0,
+    example: { cluster: '3-armed', history: 'cut all' },
+    applies: lacksMajority,
   },
   { name: 'unfenced', example: { cluster: '2-armed', history: 'unplug h1' }, applies: waitsForFencing },
   {
     name: 'newestCopy',
     example: { cluster: '5-armed', history: 'cut h2 1m, power-off h3 1m, heal h2' },
-    applies: (outage) => needsNode(outage, ({ name }) => !outage.alone.world.host(name)?.on),
+    applies: (outage) => needsNode(outage, (host) => isOffInBoth(outage.alone, host)),
   },
   {
     name: 'fencedAgain',
     example: { cluster: '5-armed', history: 'restart-switch h2, restart-switch h2' },
-    applies: (outage) => needsNode(outage, ({ on, name }) => !on && outage.run.switchedOn.has(name)),
+    applies: (outage) => needsNode(outage, (host) => isOffAgain(outage.run, host)),
   },
   {
     name: 'administrator',
@@ -69,13 +69,31 @@ function isOutside(run: Run, host: SimHost): boolean {
   return quorate.length > 0 && (isCutOff || run.withoutCorosync.has(host.name));
 }
 
+function isOffInBoth(alone: SimCluster, { on, name }: SimHost): boolean {
+  return !on && !alone.world.host(name)?.on;
+}
+
+/** Whether a new failure has left the host off after its one power-on of the day. No history lasts longer. */
+function isOffAgain(run: Run, host: SimHost): boolean {
+  const powerOnMs = host.on ? undefined : run.findPowerOnMs(host);
+  return powerOnMs !== undefined && run.hasTyped(['cut', 'power-off', 'systemctl-poweroff'], powerOnMs);
+}
+
+/** Whether there is no quorum, and too few running hosts can reach each other to form one. */
+function lacksMajority({ run }: Case): boolean {
+  const { hosts } = run.sim.world;
+  const voters = hosts.filter(({ on, name }) => on && !run.withoutCorosync.has(name));
+  const partitions = [...Map.groupBy(voters, ({ segment }) => segment).values()];
+  return listQuorateHosts(run).length === 0 && partitions.every(({ length }) => 2 * length <= hosts.length);
+}
+
 /** Whether the guest is down, no node with its current data can be had, and one of them is missing in this way. */
 function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => boolean): boolean {
   const holders = run.sim.world.hosts.filter(({ name }) =>
     guest.copies.some(({ on, copy }) => on === name && copy.state === 'good'),
   );
   const isBeyondReach = (host: SimHost): boolean =>
-    isOutside(run, host) || (!host.on && (!alone.world.host(host.name)?.on || run.switchedOn.has(host.name)));
+    isOutside(run, host) || isOffInBoth(alone, host) || isOffAgain(run, host);
 
   return guest.runsOn.length === 0 && holders.every(isBeyondReach) && holders.some(isMissing);
 }

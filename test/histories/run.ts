@@ -11,7 +11,7 @@ import {
   runCommand,
   startCluster,
 } from '../simulator/scenario/scenario.ts';
-import { findInternalError } from '../simulator/world/world.ts';
+import { findInternalError, type SimHost } from '../simulator/world/world.ts';
 import type { HistoryCluster } from './clusters.ts';
 import { COMPARE_MS, Comparison } from './comparison.ts';
 import { repeatCommand, startGanetiAlone } from './ganeti-alone.ts';
@@ -31,8 +31,6 @@ export class Run {
   readonly withoutCorosync = new Set<string>();
   /** The hosts that have shut down on request, and have not booted since. */
   readonly shutDown = new Set<string>();
-  /** The hosts that the cluster has switched on by itself. No history lasts a day. */
-  readonly switchedOn = new Set<string>();
   readonly beganMs: number;
   /** Undefined in a cluster that only observes, and once the administrator has begun to follow the advice. */
   comparison: Comparison | undefined;
@@ -66,12 +64,7 @@ export class Run {
         if (this.stopping.has(name)) this.shutDown.add(name);
         this.stopping.delete(name);
       },
-      booted: ({ name }) => {
-        const last = this.#commands.at(-1);
-        const isByHand = last?.text === `power-on ${name}` && last.atMs === this.nowMs - this.beganMs;
-        if (!isByHand) this.switchedOn.add(name);
-        this.shutDown.delete(name);
-      },
+      booted: ({ name }) => void this.shutDown.delete(name),
     });
   }
 
@@ -89,8 +82,15 @@ export class Run {
     if (this.comparison !== undefined) repeatCommand(this.comparison.alone, command);
   }
 
-  hasTyped(verb: string): boolean {
-    return this.#commands.some((command) => command.verb === verb);
+  /** Returns when the cluster first tried to switch this host on. */
+  findPowerOnMs({ name }: SimHost): number | undefined {
+    const attempt = `fencing: on ${name} `;
+    return this.sim.world.lines.find(({ text }) => text.startsWith(attempt))?.ms;
+  }
+
+  /** Whether one of these commands was given after this time. */
+  hasTyped(verbs: readonly string[], sinceMs = 0): boolean {
+    return this.#commands.some(({ verb, atMs }) => verbs.includes(verb) && this.beganMs + atMs > sinceMs);
   }
 
   /** Advances the cluster to this time, and with it the cluster that runs Ganeti alone. */

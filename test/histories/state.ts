@@ -59,14 +59,15 @@ function readFile({ disk }: SimHost, path: string): string {
   return read.kind === 'ok' ? read.value : '';
 }
 
-function describeLastingState({ sim: { world, ganeti, faults }, switchedOn }: Run, host: SimHost): object {
+function describeLastingState(run: Run, host: SimHost): object {
+  const { world, ganeti, faults } = run.sim;
   const serialOf = ({ name }: SimHost): number => ganeti.configOf(name)?.serial_no ?? 0;
   const config = ganeti.configOf(host.name);
 
   return {
     neighbors: world.hosts.filter(({ segment }) => segment === host.segment).map(({ name }) => name),
     isUnplugged: faults.fencingFails.has(host.name),
-    wasSwitchedOn: switchedOn.has(host.name),
+    wasSwitchedOn: run.findPowerOnMs(host) !== undefined,
     config: config && describeConfig(config),
     // The order of the serial numbers decides who may become master.
     newerConfigs: world.hosts.filter((other) => serialOf(other) > serialOf(host)).map(({ name }) => name),
