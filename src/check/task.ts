@@ -159,7 +159,7 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
 
     const repairs = { kind: 'ok', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
-    evaluateChecksAndStoreSummary(
+    await evaluateChecksAndStoreSummary(
       env,
       status,
       { ...facts, snapshot: status.snapshot, problems, master },

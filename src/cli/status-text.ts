@@ -11,6 +11,7 @@ import {
 } from '../health/texts.ts';
 import { OPERATING_MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { describePauses } from '../permissions/rules/overrides.ts';
+import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { formatRepairCounts, formatRepairStatus } from './repair-view.ts';
@@ -85,7 +86,12 @@ function formatQuorum(quorum: boolean | null, mayFail: number | null): string {
     : `yes, also after the loss of ${formatCount(mayFail, 'node')}`;
 }
 
-function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes }: StatusView): string {
+function formatMaster({
+  master: { ganeti, pacemaker, agree },
+  successors,
+  nodes,
+  problems,
+}: StatusView): string {
   if (nodes.some(({ node, state }) => node === ganeti && state === 'lost')) return `${ganeti}, which is lost`;
   if (pacemaker?.length === 0) return `none; the last one was ${ganeti}`;
   if (agree === false) return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ')}: THEY DO NOT AGREE`;
@@ -93,6 +99,11 @@ function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes 
 
   const { able } = successors;
   const targets = able.length > MAX_NAMES ? `${able.length} nodes` : able.join(', ');
+  const isCutOff = problems.some(
+    ({ code, node }) => code === Reason.primaryNetworkLost && (node ?? ganeti) === ganeti,
+  );
+  if (isCutOff) return `${ganeti}, which is cut off; the role cannot move while that node is up`;
+
   return `${ganeti}; the role could move to ${targets || 'no node'}`;
 }
 

@@ -2,11 +2,13 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
+import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { parenthesize } from '../env/format.ts';
 import { RESTORE_HOOKS_REMEDY, runHookOn } from '../ganeti/hooks.ts';
 import { parseJson } from '../ganeti/json.ts';
+import { adviseOnSilentNoded } from '../ganeti/noded.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
 import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
@@ -177,11 +179,18 @@ export class PollNodeProblemsTask implements PeriodicTask {
     if (ssconf === undefined) return false;
 
     const online = [...ssconf.primaryIps].filter(([node]) => !ssconf.offlineNodes.includes(node));
+    const unanswered = new Set<string>();
     await mapWithConcurrencyLimit(online, MAX_PARALLEL_REQUESTS, async ([node, address]) => {
       const answer = await askNode(env, node, address);
+      if (answer.silence?.code === Reason.nodedSilent) unanswered.add(node);
+
       // The master reads the problems of its own agents directly from their files.
       this.#publish(node, node === ssconf.masterNode ? { ...answer, found: [] } : answer);
     });
+
+    // If no other node answers, the fault may be here. Make the next monitor probe the primary network.
+    const others = online.filter(([node]) => node !== ssconf.masterNode);
+    if (others.length > 1 && others.every(([node]) => unanswered.has(node))) invalidateNodePassCache(env);
 
     return true;
   }
@@ -224,9 +233,7 @@ async function askNode(env: Env, node: string, address: string): Promise<NodePro
   if (output.kind !== 'failed') return parseNodeProblems(node, output.value);
 
   const text = `ganeti-noded on ${node} does not answer the master ${parenthesize(output.message)}, so that node cannot take instances.`;
-  const remedy = output.isBlockedHere
-    ? advise(`Check the network to ${node}, and whether its ganeti-noded hangs.`)
-    : advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-noded');
+  const remedy = adviseOnSilentNoded(output);
 
   return { found: [], silence: { code: Reason.nodedSilent, node, text, remedy, cause: output.message } };
 }

@@ -24,6 +24,7 @@ import { adviseOnPermissionRefusal } from '../permissions/rules/context.ts';
 import { MASTER_MOVE_REFUSED_MESSAGE } from '../permissions/rules/observe-only.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
+import { readProbedFault } from '../state/host-faults.ts';
 import { decidePlannedSwitchover, type PlannedSwitchoverFacts } from './rules/switchover-obstacles.ts';
 import {
   buildWaitAndRetryResult,
@@ -117,7 +118,11 @@ export async function collectPlannedSwitchoverFacts(
     { ask: 'noded', nodes: successors.able },
   ]);
 
-  const jobs = await withLuxi(env, TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
+  // Do not wait for a luxid that is known to be broken, because the monitor of a sick master has little time.
+  const isLuxidBroken = snapshot.ganeti === undefined && readProbedFault(env) !== undefined;
+  const jobs = isLuxidBroken
+    ? undefined
+    : await withLuxi(env, TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
   const isAtRest = mastersAgree === true && (await isPacemakerIdle(env));
 
   return {
@@ -128,7 +133,7 @@ export async function collectPlannedSwitchoverFacts(
     poll,
     // If luxid does not answer, assume that there are no jobs, because waiting for them to end would block
     // the switchover forever.
-    jobs: jobs.kind === 'ok' ? jobs.value : [],
+    jobs: jobs?.kind === 'ok' ? jobs.value : [],
   };
 }
 

@@ -1,6 +1,6 @@
-// Marks this node as sick in Pacemaker if it cannot write its files or run the maintenance daemon, and hands
-// the role of a sick master to a healthy candidate. The code runs in the monitor of `ganeti-node`, because
-// the maintenance daemon may be the part that is broken.
+// Marks this node as sick in Pacemaker if a disk, a daemon or the primary network has failed, and hands the
+// role of a sick master to a healthy candidate. The code runs in the monitor of `ganeti-node`, because the
+// maintenance daemon may be the part that is broken.
 
 import { checkIfJobQueueIsDrained } from '../cluster/permission-context.ts';
 import {
@@ -8,8 +8,10 @@ import {
   readMasterHandoverAttribute,
 } from '../cluster/rules/host-fault-attributes.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import type { ClusterSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts';
+import { readSetting } from '../cluster/rules/setting-tags.ts';
+import { type ClusterSnapshot, isInMaintenanceMode, type NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
+import { hasUnfinishedJobFile } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import {
@@ -24,22 +26,30 @@ import {
   explainBlockedMasterHandover,
   type MasterHandoverDecision,
 } from '../master/rules/handover.ts';
+import { isRecoveryWaiting } from '../master/rules/probed-faults.ts';
+import { checkLocalConfdAnswers } from '../nodes/report.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
+import { readRingAgeMs } from '../pacemaker/membership.ts';
 import { setPreferredNextMaster } from '../permissions/master.ts';
+import { restartLocalGanetiDaemon } from '../permissions/nodes.ts';
 import { clearFailedCibWrite } from '../permissions/pacemaker.ts';
 import { deleteAttributeOnNode, setTimestampedAttribute } from '../permissions/records.ts';
 import { addForbiddingConditions } from '../permissions/rules/context.ts';
-import { findPermissionRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal, isAllowed, type PermissionContext } from '../permissions/rules/table.ts';
 import type { Problem } from '../problems/problem.ts';
 import { appendEvents } from '../state/event-log.ts';
-import type { HostFault } from '../state/host-faults.ts';
+import { type HostFault, isMasterWorkDaemon, trackProbedFault } from '../state/host-faults.ts';
+import { readMasterRoleRunState } from '../state/run-state.ts';
+import { findObstacleToOwnFencing } from './cut-off-master.ts';
 import { collectPlannedSwitchoverFacts } from './move-master.ts';
 import { decidePlannedSwitchover, type PlannedSwitchoverFacts } from './rules/switchover-obstacles.ts';
 
 const TIMEOUT_MS = 5_000;
+
+const RESTART_TIMEOUT_MS = 15_000;
 
 interface OwnState {
   /** Ganeti's name of this node. */
@@ -49,8 +59,7 @@ interface OwnState {
 }
 
 /**
- * Sets or clears the node attribute `ganeti-sick`. A host is sick if it cannot write its files, or cannot run
- * the maintenance daemon.
+ * Sets or clears the node attribute `ganeti-sick`.
  *
  * If this host is the master and is sick, also tries to hand over the master role.
  *
@@ -68,23 +77,118 @@ export async function reportHostFaultAndHandOverMaster(
     await writeSickMark(env, pacemaker?.name ?? '', sickness);
   }
 
-  if (!isMaster) return undefined;
-  await closeOffers(env, cluster, me);
+  if (isMaster) await closeOffers(env, cluster, me);
 
   // Hand over the master role only if the previous monitor has found a fault on this host too, so that a
   // brief fault moves nothing.
-  if (sickness === undefined || previousMark === undefined) return undefined;
+  const isSickMaster = isMaster && sickness !== undefined && previousMark !== undefined;
+  const { problem, asksForFencing = false } = isSickMaster ? await giveUpRole(env, sickness) : {};
+  await updateFencingRequest(env, pacemaker, asksForFencing);
+  return problem;
+}
 
-  const result = await observeStatus(env);
-  const status = result.value;
-  if (status === undefined || !status.snapshot.onMaster) return undefined;
+interface HandoverOutcome {
+  /** Why the master still has its role. */
+  readonly problem?: Problem;
+  readonly asksForFencing?: boolean;
+}
 
+/** Takes the next step by which a sick master gives up its role. */
+async function giveUpRole(env: Env, sickness: HostFault): Promise<HandoverOutcome> {
+  const { value: status } = await observeStatus(env);
+  if (status === undefined || !status.snapshot.onMaster) return {};
+
+  const explain = (why: string): Problem => explainBlockedMasterHandover(status.me, why);
   const decision = decideMasterHandover(status.snapshot, status.successors);
-  if (decision.kind === 'stay') return decision.problem;
-  if (decision.kind !== 'offer') return undefined;
+  switch (decision.kind) {
+    case 'wait':
+      return {};
 
-  const obstacle = await handOver(env, status, decision, sickness);
-  return obstacle === undefined ? undefined : explainBlockedMasterHandover(me, obstacle);
+    case 'stay':
+      await restartBrokenDaemon(env, status, sickness);
+      return { problem: decision.problem };
+
+    case 'offer': {
+      const obstacle = await handOver(env, status, decision, sickness);
+      if (obstacle === undefined) return {};
+
+      await restartBrokenDaemon(env, status, sickness);
+      return { problem: explain(obstacle) };
+    }
+
+    case 'ask-for-fencing': {
+      const refusal = findPermissionRefusal(buildHandoverContext(env, status), 'move-master-role');
+      const obstacle = refusal?.text ?? findObstacleToOwnFencing(env, status);
+      if (obstacle !== undefined) return { problem: explain(`it would have to be fenced, and ${obstacle}`) };
+
+      return {
+        problem: explain('it waits for a successor to confirm the fault and fence it'),
+        asksForFencing: true,
+      };
+    }
+  }
+}
+
+/** Returns the permission context, with the queue's drain flag from its file, because luxid may be down. */
+function buildHandoverContext(env: Env, { plan }: ClusterStatus): PermissionContext {
+  return addForbiddingConditions(plan.permissionContext, checkIfJobQueueIsDrained(env));
+}
+
+/** Sets or withdraws the request of this node to be fenced by its successor. */
+async function updateFencingRequest(
+  env: Env,
+  node: PacemakerNode | undefined,
+  isWanted: boolean,
+): Promise<void> {
+  const isSet = readMasterHandoverAttribute(node)?.word === 'fence';
+  if (node === undefined || isSet === isWanted) return;
+
+  const written = isWanted
+    ? await setTimestampedAttribute(env, node.name, MASTER_HANDOVER_ATTRIBUTE, { word: 'fence' })
+    : await deleteAttributeOnNode(env, node.name, MASTER_HANDOVER_ATTRIBUTE);
+  warnIfFailed(env, written);
+}
+
+/**
+ * Restarts the broken daemon of a master that cannot hand its role over. A stopped daemon is started only if
+ * a recovery waits for it.
+ * Scenario: `the-survivor-of-two-nodes-restarts-its-hung-luxid`.
+ */
+async function restartBrokenDaemon(
+  env: Env,
+  { snapshot, plan }: ClusterStatus,
+  { part, isStopped }: HostFault,
+): Promise<void> {
+  const { cluster, ssconf } = snapshot;
+  if (!isMasterWorkDaemon(part)) return;
+  if (isStopped && !isRecoveryWaiting(cluster, ssconf, readRingAgeMs(env))) return;
+
+  // The daemon may start without Ganeti's vote, so this node must still be entitled to work as master.
+  const { permissionContext } = plan;
+  const mayRecover =
+    readMasterRoleRunState(env) === 'started' && isAllowed(permissionContext, 'mark-offline');
+  if (!mayRecover || isInMaintenanceMode(cluster) || !isAllowed(permissionContext, 'restart-daemon')) return;
+
+  // Let the grace period begin again, so that a daemon that starts slowly is not restarted by each monitor.
+  trackProbedFault(env, undefined);
+  env.log('warning', `${part} does not work, and the master role cannot move; restarting that daemon`);
+  warnIfFailed(env, await restartLocalGanetiDaemon(env, permissionContext, part, RESTART_TIMEOUT_MS));
+}
+
+/** Returns why the role must stay on a master with a broken Ganeti daemon, or undefined if it may move. */
+async function findDaemonObstacle(
+  env: Env,
+  { ssconf, ganeti }: NodesSnapshot,
+  waitsForJobs: boolean,
+): Promise<string | undefined> {
+  // Scenario: `a-master-on-which-ganeti-is-stopped-keeps-its-role`.
+  const confdProblems = await checkLocalConfdAnswers({ env, ssconf, me: ssconf.masterNode });
+  if (confdProblems.length > 0) return 'its ConfD does not answer, so no other node would take the role';
+
+  // Jobs continue without luxid, and any of them may be a backup.
+  const sparesJobs = waitsForJobs || readSetting(ssconf.clusterTags, 'repairs.keep-exports');
+  const hasUnlistedJob = ganeti === undefined && hasUnfinishedJobFile(env.files);
+  return sparesJobs && hasUnlistedJob ? 'a job has to end' : undefined;
 }
 
 async function writeSickMark(
@@ -146,15 +250,19 @@ async function handOver(
   env: Env,
   status: ClusterStatus,
   { to: able, waitsForJobs }: Extract<MasterHandoverDecision, { kind: 'offer' }>,
-  { problem }: HostFault,
+  { part, problem }: HostFault,
 ): Promise<string | undefined> {
-  const { snapshot, plan, successors } = status;
+  const { snapshot, successors } = status;
   const { ssconf, cluster } = snapshot;
 
-  // Read the queue's drain flag from its file, because luxid may not be running on a faulty master.
-  const permissionContext = addForbiddingConditions(plan.permissionContext, checkIfJobQueueIsDrained(env));
+  const permissionContext = buildHandoverContext(env, status);
   const refusal = findPermissionRefusal(permissionContext, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
+
+  const obstacle = isMasterWorkDaemon(part)
+    ? await findDaemonObstacle(env, snapshot, waitsForJobs)
+    : undefined;
+  if (obstacle !== undefined) return obstacle;
 
   const switchover = await observeSwitchoverTargets(env, ssconf);
   if (switchover === undefined || successors === null) return 'Pacemaker does not answer';

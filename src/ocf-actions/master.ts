@@ -26,6 +26,7 @@ import {
 } from '../master/manual-failover.ts';
 import { persistNoVotingOrWarn } from '../master/no-voting.ts';
 import { gatherRoleFactsAndDecide } from '../master/observe.ts';
+import { recordFailedStart } from '../master/retry-start.ts';
 import type { OwnMasterStatus, OwnNodeIdentity } from '../master/rules/role.ts';
 import {
   type AllowedStartSteps,
@@ -368,7 +369,10 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   }
 
   const applied = await applyStart(context, master, plan, deadline);
-  if (applied.code !== ExitCode.success) return applied;
+  if (applied.code !== ExitCode.success) {
+    await recordFailedStart(limitEnvToDeadline(env, deadline), master.ssconf, plan);
+    return applied;
+  }
 
   // Check that luxid still names this node as master. After a failover, `takeMasterRole` has already checked
   // that.

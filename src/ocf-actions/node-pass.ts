@@ -9,6 +9,7 @@ import {
 import { observeClusterForAgent } from '../cluster/observe.ts';
 import {
   findUnwritableDirectory,
+  hasLostPrimaryNetwork,
   readHostFaultAttribute,
   readMasterHandoverAttribute,
 } from '../cluster/rules/host-fault-attributes.ts';
@@ -22,6 +23,7 @@ import { isConnected } from '../drbd/rules/device.ts';
 import type { Env } from '../env/env.ts';
 import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import {
+  FAILED_MASTER_START_FILE,
   LAST_MASTER_FAILOVER_FILE,
   MASTER_IP_MISSING_FILE,
   MASTER_STARTED_MARKER_FILE,
@@ -35,6 +37,7 @@ import { ensureGanetiDefaultsBlock } from '../master/defaults.ts';
 import { followPacemakersMaster, updateYieldedToMasterAttribute } from '../master/follow.ts';
 import { disableNoVotingMode, mayControlMasterDaemons, updateNoVotingMode } from '../master/no-voting.ts';
 import { gatherRoleFactsAndDecide } from '../master/observe.ts';
+import { type BrokenDaemon, findBrokenDaemon, findLastingFault } from '../master/probe-faults.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import {
   decideRoleAndDaemonCleanup,
@@ -64,7 +67,7 @@ import { setLocalNodeAttribute } from '../permissions/records.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import type { HostFault } from '../state/host-faults.ts';
+import { type HostFault, readProbedFault } from '../state/host-faults.ts';
 import { isMasterRoleStarting, isOutdatedConfigAllowed, readMasterRoleRunState } from '../state/run-state.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
 
@@ -204,10 +207,15 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
 async function handleSickness(
   pass: NodePass,
   status: EffectiveMasterRole,
-  cluster?: ClusterSnapshot,
+  cluster: ClusterSnapshot | undefined,
+  brokenDaemon: BrokenDaemon | undefined,
 ): Promise<PartReport> {
-  const { env, me, trigger, sickness } = pass;
+  const { env, me, trigger } = pass;
   if (cluster?.answer.kind !== 'ok') return { reasons: [], needsRecheck: false };
+
+  const mayProbe = trigger === 'monitor' && pass.sickness === undefined && !isOnRemoteNode(env);
+  const probed = mayProbe ? await findLastingFault(env, pass, cluster, brokenDaemon) : undefined;
+  const sickness = pass.sickness ?? probed;
 
   const isMaster = status.kind === 'master';
   const isMarkedSick = readHostFaultAttribute(findNode(cluster, me).pacemaker) !== undefined;
@@ -215,11 +223,34 @@ async function handleSickness(
     isMaster &&
     cluster.states.some(({ pacemaker }) => readMasterHandoverAttribute(pacemaker)?.word === 'open');
   const hasWork = sickness !== undefined || isMarkedSick || hasOpenOffer;
-  if (!hasWork || trigger !== 'monitor') return { reasons: [], needsRecheck: hasWork };
+  if (!hasWork || trigger !== 'monitor') {
+    return { reasons: [], needsRecheck: hasWork || readProbedFault(env) !== undefined };
+  }
 
   const { reportHostFaultAndHandOverMaster } = await import('../maintenance/sick-master.ts');
   const problem = await reportHostFaultAndHandOverMaster(env, cluster, { me, isMaster, sickness });
-  return { reasons: problem === undefined ? [] : [problem], needsRecheck: true };
+  return { reasons: [probed?.problem, problem].filter((found) => found !== undefined), needsRecheck: true };
+}
+
+/** Removes what keeps this node from taking the master role: a cut-off master, or an earlier failed start. */
+async function prepareSuccession(pass: NodePass, cluster?: ClusterSnapshot): Promise<PartReport> {
+  const { env, ssconf, trigger } = pass;
+  if (cluster?.answer.kind !== 'ok') return { reasons: [], needsRecheck: false };
+
+  const hasFailedStart = env.files.stat(FAILED_MASTER_START_FILE).kind === 'file';
+  if (hasFailedStart && trigger === 'monitor') {
+    const { retryFailedStart } = await import('../master/retry-start.ts');
+    await retryFailedStart(pass, cluster);
+  }
+
+  const isMasterCutOff = hasLostPrimaryNetwork(findNode(cluster, ssconf.masterNode).pacemaker);
+  if (isMasterCutOff && trigger === 'monitor') {
+    const { fenceCutOffMaster } = await import('../maintenance/cut-off-master.ts');
+    const problem = await fenceCutOffMaster(pass, cluster);
+    if (problem !== undefined) return { reasons: [problem], needsRecheck: true };
+  }
+
+  return { reasons: [], needsRecheck: hasFailedStart || isMasterCutOff };
 }
 
 /** Checks the cluster, as the master or as an ordinary node, and then checks this node itself. */
@@ -227,7 +258,10 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   const { ssconf, me } = pass;
   const role = await reconcileRole(pass);
   const status = role.master;
-  const outcome = await runPassForRole(pass, role);
+  const [outcome, brokenDaemon] = await Promise.all([
+    runPassForRole(pass, role),
+    pass.trigger === 'monitor' ? findBrokenDaemon(pass.env, pass) : undefined,
+  ]);
   const cluster = outcome.cluster;
 
   // With /var/lib unwritable, the cluster tags in the local ssconf may be outdated. They configure fencing,
@@ -242,28 +276,29 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   const isEligible = isCandidate && mayHoldRole && pass.simulations.active('not-candidate') === undefined;
   await publishCandidateAttribute(pass, isEligible, cluster?.answer);
 
-  const confdProblems = isCandidate ? await checkLocalConfdAnswers(pass) : [];
-  const sick = await handleSickness(pass, status, cluster);
+  const [confdProblems, sick] = await Promise.all([
+    isCandidate ? checkLocalConfdAnswers(pass) : [],
+    handleSickness(pass, status, cluster, brokenDaemon),
+  ]);
   const votingProblems = await updateNoVoting(pass, status, cluster);
+  const succession = await prepareSuccession(pass, cluster);
 
   // Skip the check for `notify=true` in a notify action: the option is evidently set, and the extra command
   // would delay the recovery jobs.
   const notifyProblems = pass.trigger === 'notify' ? [] : await checkCloneNotifyEnabled(pass);
 
+  const neededState = readNodeStateNeededToMarkOffline(ssconf.clusterTags);
   const reasons = [
     ...describeStaleMaster(status, offline),
     ...votingProblems,
     ...sick.reasons,
+    ...succession.reasons,
     ...outcome.reasons,
     ...missing.reasons,
     ...offline,
     // Warn about disabled fencing before any node fails. By default, an unfenced node is never marked
     // offline.
-    ...findFencingModeMismatch(
-      clusterForFencing?.answer,
-      readNodeStateNeededToMarkOffline(ssconf.clusterTags),
-      ssconf.clusterTags,
-    ),
+    ...findFencingModeMismatch(clusterForFencing?.answer, neededState, ssconf.clusterTags),
     ...confdProblems,
     ...notifyProblems,
   ];
@@ -272,7 +307,8 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   // Changes to those would not invalidate the cache.
   const mayChangeUnnoticed =
     offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(cluster?.answer);
-  const needsRecheck = mayChangeUnnoticed || [outcome, missing, sick].some((part) => part.needsRecheck);
+  const needsRecheck =
+    mayChangeUnnoticed || [outcome, missing, sick, succession].some((part) => part.needsRecheck);
   return { reasons, needsRecheck, cluster: cluster };
 }
 

@@ -25,7 +25,7 @@ export const SHUTTING_DOWN_ATTRIBUTE = 'ganeti-going-down';
  */
 export const SHUTDOWN_ALLOWED_ATTRIBUTE = 'ganeti-may-go-down';
 
-/** The attribute that a node has while it cannot write its files or run the maintenance daemon. */
+/** The attribute that a node has while a fault of a disk, a daemon or the network makes it unfit as master. */
 export const UNHEALTHY_NODE_ATTRIBUTE = 'ganeti-sick';
 
 /** The attribute by which an unhealthy master hands over the master role. It is set on both nodes. */

@@ -78,6 +78,7 @@ export const Reason = {
   kvmdStopped: 'GNH368',
   checksOutOfTime: 'GNH370',
   diskUnwritable: 'GNH371',
+  primaryNetworkLost: 'GNH372',
 
   quorumAtRisk: 'GNH375',
   nodeDown: 'GNH376',

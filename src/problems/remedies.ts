@@ -76,6 +76,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH368: advise('Run', '/usr/lib/ganeti/daemon-util start ganeti-kvmd'),
   GNH370: advise('If this happens again, reduce the load on the node.'),
   GNH371: advise('Free some space, or remount the file system read-write.'),
+  GNH372: advise('Repair that network. To see the links, run', 'corosync-cfgtool -s'),
   GNH375: advise('Return all nodes to service, or add a quorum device.'),
   GNH376: advise('Boot NODE, then run', 'gnt-ha readmit --bring-back NODE', RUN_ON_MASTER),
   GNH377: advise('To begin, run', 'gnt-ha setup --mode observe', 'the Ganeti master'),

@@ -1,18 +1,34 @@
 // Finds out whether this host is unfit to be the master, because it cannot write files or run its daemon.
 
 import type { Env } from '../env/env.ts';
-import { GANETI_DATA_DIR, OWN_STATE_DIR, REPAIR_STATE_FILE } from '../env/paths.ts';
+import { GANETI_DATA_DIR, OWN_STATE_DIR, PROBED_FAULT_FILE, REPAIR_STATE_FILE } from '../env/paths.ts';
+import { readUptimeMs } from '../env/process.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
 import { findMaintdRestartLoop } from './daemon-progress.ts';
 import { readMasterRoleRunState } from './run-state.ts';
+import { isNumber, isText, readStateFile } from './state-file.ts';
 
-/**
- * The file systems and the daemon whose failure makes a host unfit as master. `/var/lib` comes first because
- * its failure is the worst: it also disturbs Ganeti's master vote.
- */
-export const HOST_FAULT_LOCATIONS = ['/var/lib', '/run', '/var/log', 'ganeti-maintd'] as const;
+/** The daemons of Ganeti without which a master cannot recover instances. */
+const MASTER_WORK_DAEMONS = ['ganeti-noded', 'ganeti-wconfd', 'ganeti-luxid'] as const;
+
+export type MasterWorkDaemon = (typeof MASTER_WORK_DAEMONS)[number];
+
+/** Whether a fault lies in one of Ganeti's own daemons. */
+export function isMasterWorkDaemon(part: HostFaultLocation): part is MasterWorkDaemon {
+  return MASTER_WORK_DAEMONS.some((daemon) => daemon === part);
+}
+
+/** The parts whose failure makes a host unfit as master: file systems, the primary network, and daemons. */
+export const HOST_FAULT_LOCATIONS = [
+  '/var/lib',
+  '/run',
+  '/var/log',
+  'network',
+  'ganeti-maintd',
+  ...MASTER_WORK_DAEMONS,
+] as const;
 
 export type HostFaultLocation = (typeof HOST_FAULT_LOCATIONS)[number];
 
@@ -20,9 +36,14 @@ export type HostFaultLocation = (typeof HOST_FAULT_LOCATIONS)[number];
 export interface HostFault {
   readonly part: HostFaultLocation;
   readonly problem: Problem;
+  /** Whether the part is a daemon that does not run, perhaps because an administrator has stopped it. */
+  readonly isStopped?: boolean;
 }
 
-/** The folders that must be writable, each of which may be a separate file system. */
+/**
+ * The folders that must be writable, each of which may be a separate file system. `/var/lib` comes first,
+ * because its failure also disturbs Ganeti's master vote.
+ */
 const FOLDERS: readonly (readonly [HostFaultLocation, string])[] = [
   ['/var/lib', GANETI_DATA_DIR],
   ['/var/lib', OWN_STATE_DIR],
@@ -73,4 +94,38 @@ export function findHostFault(env: Env): HostFault | undefined {
 
   const text = `ganeti-maintd keeps restarting without finishing a pass; no instance is repaired.`;
   return { part: 'ganeti-maintd', problem: { code: Reason.maintdStuck, text } };
+}
+
+/** The part of this host that has failed its latest probes. Both times are the host's uptime. */
+interface ProbedFault {
+  readonly part: HostFaultLocation;
+  readonly sinceMs: number;
+  readonly lastMs: number;
+}
+
+/** The age at which a failed probe is forgotten. No probes run during a standby, for example. */
+const PROBE_VALID_MS = 120_000;
+
+/** Returns the part of this host that has recently failed its probe, if any. */
+export function readProbedFault(env: Env): ProbedFault | undefined {
+  const fault = readStateFile<ProbedFault>(env, PROBED_FAULT_FILE, {
+    part: isText,
+    sinceMs: isNumber,
+    lastMs: isNumber,
+  });
+  return fault !== undefined && (readUptimeMs(env) ?? 0) - fault.lastMs < PROBE_VALID_MS ? fault : undefined;
+}
+
+/** Records which part has failed its probe, if any, and returns for how many milliseconds it has done so. */
+export function trackProbedFault(env: Env, part: HostFaultLocation | undefined): number {
+  const before = readProbedFault(env);
+  if (part === undefined) {
+    if (before !== undefined) env.files.remove(PROBED_FAULT_FILE);
+    return 0;
+  }
+
+  const lastMs = readUptimeMs(env) ?? 0;
+  const sinceMs = before?.part === part ? before.sinceMs : lastMs;
+  env.files.write(PROBED_FAULT_FILE, JSON.stringify({ part, sinceMs, lastMs }));
+  return lastMs - sinceMs;
 }

@@ -16,7 +16,8 @@ const TOLD_AS: Readonly<Record<string, readonly string[]>> = {
   GNH330: ['GNH420', 'GNH109'],
   GNH314: ['GNH109'],
   GNH402: ['GNH303'],
-  GNH421: ['GNH201', 'GNH109'],
+  GNH421: ['GNH201', 'GNH109', 'GNH372'],
+  GNH432: ['GNH372'],
 };
 
 function askHealth({ world }: SimCluster, master: SimHost, use: (health: ClusterHealth) => void): void {

@@ -100,6 +100,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.MASTER_STEPPED_DOWN_FILE,
       paths.MANUAL_MASTER_FAILOVER_FILE,
       paths.MASTER_IP_MISSING_FILE,
+      paths.FAILED_MASTER_START_FILE,
       paths.SWITCHOVER_BEGUN_FILE,
       paths.SWITCHOVER_ATTEMPTS_FILE,
     ],
@@ -110,6 +111,8 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.NO_VOTING_ENV_FILE,
     ],
     ['Records that the local confd serves an outdated configuration.', paths.CONFD_CONFIG_STALE_SINCE_FILE],
+    ['Since when the primary network or a daemon has been failing.', paths.PROBED_FAULT_FILE],
+    ['The instances that were last known to be protected.', paths.PROTECTED_INSTANCES_FILE],
     ['The last published promotion score.', paths.PROMOTION_SCORE_FILE],
     [
       'Records that the node or its Pacemaker is shutting down.',

@@ -26,13 +26,16 @@ export function advisePacemakerSetting(change: string): Remedy {
 }
 
 /**
- * Returns the remedy for nodes that did not answer a query. By default, the remedy is to start noded. If a
- * failed query has its own remedy, that one is used.
+ * Returns the remedy for nodes that did not answer a query. If a failed query has its own remedy, that one is
+ * used.
  */
 export function adviseOnUnresponsiveNodes(answers: Iterable<ValueOrUnknown<unknown>>): Remedy {
   for (const answer of answers) {
     if (answer.kind === 'unknown' && answer.remedy !== undefined) return answer.remedy;
   }
 
-  return advise('If that node is not just busy, run there', '/usr/lib/ganeti/daemon-util start ganeti-noded');
+  return advise(
+    'Check the primary network and its MTU. If noded is stopped, run there',
+    '/usr/lib/ganeti/daemon-util start ganeti-noded',
+  );
 }

@@ -6,11 +6,7 @@ import { copyNodeWithSimulatedState, findNode, ganetiNameOf } from '../../cluste
 import { keepsQuorumWithout, listNodesUnderMaintenance } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { describeSuccessorObstacles, findMasterSuccessors } from '../../cluster/rules/successors.ts';
-import {
-  explainSilentConfd,
-  listOtherOnlineCandidates,
-  listReportedMasters,
-} from '../../cluster/rules/votes.ts';
+import { explainSilentConfd, listOtherOnlineCandidates } from '../../cluster/rules/votes.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import {
   ALL_FAILOVER_RISK_TEXTS,
@@ -323,6 +319,23 @@ function predictVote(
 
 const REDISTRIBUTE = advise('Run', 'gnt-cluster redist-conf');
 
+const HEAR_ALL_CANDIDATES = advise(
+  'First make sure that all master candidates answer, and name this master. See',
+  'gnt-ha status',
+);
+
+/**
+ * Whether `gnt-cluster redist-conf` is safe to advise. That command overwrites the configuration of all
+ * candidates, and a candidate that has not answered may have the newest one.
+ */
+function maySendConfiguration({ ssconf, peers }: NodesSnapshot): boolean {
+  const hasAnswered = (candidate: string): boolean =>
+    peers?.peerAnswers.some(({ peer, report }) => peer === candidate && report.kind !== 'no-reply') === true;
+
+  const hasHeardAll = listOtherOnlineCandidates(ssconf).every(hasAnswered);
+  return hasHeardAll && checkForNewerMaster(ssconf.masterNode, peers)['newer-master'] === false;
+}
+
 /** Returns why a node could not take the master role, judging by its own report, or undefined if it could. */
 export function assessMasterCandidate(
   { snapshot, master }: CheckFactsOnMaster,
@@ -339,9 +352,10 @@ export function assessMasterCandidate(
   }
   if (needs === undefined) return GANETI_CONFIG_UNREADABLE_FINDING;
 
+  const redistribute = maySendConfiguration(snapshot) ? REDISTRIBUTE : HEAR_ALL_CANDIDATES;
   const answers = snapshot.peers?.peerAnswers ?? [];
   const lacksConfig = answers.some(({ peer, report }) => peer === node && report.kind === 'no-config');
-  if (lacksConfig) return critical(`${node} cannot read its copy of Ganeti's configuration`, REDISTRIBUTE);
+  if (lacksConfig) return critical(`${node} cannot read its copy of Ganeti's configuration`, redistribute);
 
   const { obstacles, missing, serial } = answer.value;
   const lacking = missing.filter(
@@ -356,8 +370,8 @@ export function assessMasterCandidate(
   }
 
   if (serial !== undefined && serial < needs.serial) {
-    const finding = critical(`${node} has an old copy of Ganeti's configuration`, REDISTRIBUTE);
-    return { ...finding, fix: ['gnt-cluster', 'redist-conf'] };
+    const finding = critical(`${node} has an old copy of Ganeti's configuration`, redistribute);
+    return maySendConfiguration(snapshot) ? { ...finding, fix: ['gnt-cluster', 'redist-conf'] } : finding;
   }
 
   const { doubts, dissenters = [] } = answer.value;
@@ -376,21 +390,10 @@ export function assessMasterCandidate(
  * advice is then `gnt-cluster redist-conf`.
  * Scenario: `in-observe-mode-the-advice-updates-a-node-that-missed-a-failover`.
  */
-function describeDissent(
-  { ssconf, peers }: NodesSnapshot,
-  node: string,
-  dissenters: readonly string[],
-): Finding {
-  // Advise `gnt-cluster redist-conf` only if all candidates have answered. That command overwrites their
-  // configuration, and a candidate that has not answered may have the newest one.
-  const answered = listReportedMasters(peers?.peerAnswers ?? []).map(({ peer }) => peer);
-  const hasHeardAll = listOtherOnlineCandidates(ssconf).every((candidate) => answered.includes(candidate));
-  const isRightfulMaster =
-    hasHeardAll && checkForNewerMaster(ssconf.masterNode, peers)['newer-master'] === false;
-
+function describeDissent(snapshot: NodesSnapshot, node: string, dissenters: readonly string[]): Finding {
   return critical(
     `${node} disagrees with ${formatTruncatedList(dissenters)} about which node is the master`,
-    isRightfulMaster ? REDISTRIBUTE : advise('See', 'gnt-ha why GNH109'),
+    maySendConfiguration(snapshot) ? REDISTRIBUTE : advise('See', 'gnt-ha why GNH109'),
   );
 }
 

@@ -35,6 +35,17 @@ export function hasAcceptedMasterAndRunsNoGuests(
   return masters.some((master) => pacemaker?.attributes[YIELDED_TO_MASTER_ATTRIBUTE] === master);
 }
 
+/** The last change of a node in this master's configuration. */
+interface LastNodeChange {
+  readonly atMs: number | undefined;
+  /**
+   * Whether ganeti-ha made the change, by marking the node offline on proof of its fencing. A pause can delay
+   * that job for hours.
+   * Scenario: `a-node-that-was-marked-offline-long-after-its-fencing-blocks-no-failover`.
+   */
+  readonly isOwnOfflineJob: boolean;
+}
+
 /**
  * Whether `node` might be running guests that a rival master started. Call it for a node that rejects this
  * master's certificate, and so cannot be asked for its guests.
@@ -44,17 +55,16 @@ export function hasAcceptedMasterAndRunsNoGuests(
  * Scenario: `a-fenced-node-that-missed-new-certificates-blocks-no-failover`.
  *
  * @param role The role of this master in the node's configuration, which only master candidates can report.
- * @param changedMs When the node was last changed in this master's configuration, if that is known.
  */
 export function mayRunGuestsOfOtherMaster(
   node: ClusterNode,
   role: ConfdNodeRoleAnswer,
   ssconf: Ssconf,
-  changedMs: number | undefined,
+  lastChange: LastNodeChange,
 ): boolean {
   const isMember = node.state === 'member';
   const isOffline = ssconf.offlineNodes.includes(node.node);
-  const wasFenced = node.state === 'fenced' || (isOffline && isUnchangedSinceFencing(node, changedMs));
+  const wasFenced = node.state === 'fenced' || (isOffline && isUnchangedSinceFencing(node, lastChange));
   const isKnownEmpty = isMember ? hasAcceptedMasterAndRunsNoGuests(node, ...ssconf.nodeList) : wasFenced;
 
   if (isKnownEmpty) {
@@ -75,9 +85,12 @@ export function mayRunGuestsOfOtherMaster(
  * change suggests that the node was readmitted, so that the fencing belongs to an earlier outage.
  * Scenario: `the-fencing-of-an-earlier-outage-does-not-clear-a-node-that-rejects-the-master`.
  */
-function isUnchangedSinceFencing({ fencings }: ClusterNode, changedMs = Infinity): boolean {
+function isUnchangedSinceFencing(
+  { fencings }: ClusterNode,
+  { atMs = Infinity, isOwnOfflineJob }: LastNodeChange,
+): boolean {
   return fencings.some(({ status, completedMs = 0 }) => {
-    return status === 'success' && changedMs < completedMs + MAX_FENCING_TO_OFFLINE_MS;
+    return status === 'success' && (isOwnOfflineJob || atMs < completedMs + MAX_FENCING_TO_OFFLINE_MS);
   });
 }
 

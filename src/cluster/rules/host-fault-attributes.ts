@@ -1,4 +1,4 @@
-// Reads the node attributes that report a local fault (an unwritable disk or a crashing maintenance daemon),
+// Reads the node attributes that report a local fault (of a disk, a daemon or the primary network),
 // and those that track the handover of the master role away from a faulty master.
 
 import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
@@ -18,7 +18,7 @@ function readMark<Word>(value: string | undefined, words: readonly Word[]): Node
   return word === undefined ? undefined : { atMs: 1_000 * Number(seconds), word };
 }
 
-/** Returns the fault that a node reports, if any: which directory or daemon is broken, and since when. */
+/** Returns the fault that a node reports, if any: which part is broken, and since when. */
 export function readHostFaultAttribute(
   node: PacemakerNode | undefined,
 ): NodeMark<HostFaultLocation> | undefined {
@@ -28,19 +28,26 @@ export function readHostFaultAttribute(
 /** Returns the directory that a node has reported as unwritable, if any. */
 export function findUnwritableDirectory(node: PacemakerNode | undefined): string | undefined {
   const part = readHostFaultAttribute(node)?.word;
-  // Ignore a crashing maintenance daemon: unlike an unwritable directory, it matters only on the current
-  // master.
-  return part === 'ganeti-maintd' ? undefined : part;
+  return part?.startsWith('/') ? part : undefined;
+}
+
+/**
+ * Whether a node reports that it is cut off on the primary network. The report of a node in standby is
+ * ignored, because no monitor runs there to withdraw it.
+ */
+export function hasLostPrimaryNetwork(node: PacemakerNode | undefined): boolean {
+  return node?.online === true && !node.standby && readHostFaultAttribute(node)?.word === 'network';
 }
 
 /**
  * Reads the node attribute that tracks a handover of the master role away from a faulty master. Its time is
  * when the node gave up the role or was offered it.
  * - `open`: the node has been offered the role, and Pacemaker may still move it there.
+ * - `fence`: the node is a master without its primary network, and asks its successor to fence it.
  * - `over`: no offer to the node is pending.
  */
 export function readMasterHandoverAttribute(
   node: PacemakerNode | undefined,
-): NodeMark<'open' | 'over'> | undefined {
-  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['open', 'over'] as const);
+): NodeMark<'open' | 'fence' | 'over'> | undefined {
+  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['open', 'fence', 'over'] as const);
 }

@@ -6,7 +6,7 @@ import type { ResourceAgentInstance, ResourceBan, ResourcePlacement } from '../.
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { findUnwritableDirectory } from './host-fault-attributes.ts';
+import { findUnwritableDirectory, hasLostPrimaryNetwork } from './host-fault-attributes.ts';
 import { findNode } from './node.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
@@ -72,7 +72,9 @@ export function findMasterSuccessors(
   for (const node of others) {
     const { pacemaker } = findNode(cluster, node);
     const obstacle =
-      findNodeObstacle(pacemaker, node, ssconf) ?? findPlacementObstacle(pacemaker, role, allowed);
+      findNodeObstacle(pacemaker, node, ssconf) ??
+      findNetworkObstacle(node, ssconf, cluster) ??
+      findPlacementObstacle(pacemaker, role, allowed);
     if (obstacle === undefined) {
       able.push(node);
     } else {
@@ -151,6 +153,21 @@ function findNodeObstacle(
 
   const folder = findUnwritableDirectory(seen);
   return folder === undefined ? undefined : notInService(`cannot write below ${folder}`);
+}
+
+/** Finds a lost primary network on this node, or on a candidate whose configuration it would have to read. */
+function findNetworkObstacle(
+  node: string,
+  { masterNode, masterCandidates }: SsconfFacts,
+  cluster: Pick<ClusterSnapshot, 'states'>,
+): FoundObstacle {
+  const cutOff = [node, ...masterCandidates].find(
+    (candidate) => candidate !== masterNode && hasLostPrimaryNetwork(findNode(cluster, candidate).pacemaker),
+  );
+  if (cutOff === undefined) return undefined;
+
+  const why = cutOff === node ? 'without its primary network' : `cannot reach the candidate ${cutOff}`;
+  return { kind: 'not-in-service', why };
 }
 
 function findPlacementObstacle(

@@ -57,8 +57,14 @@ export function findMasterNamedByNoded(
   return answer?.kind === 'names' ? answer.master : undefined;
 }
 
-/** Returns advice for nodes whose ConfD did not reply. If clock skew is to blame, `cause` describes it. */
+/** Returns advice for nodes whose ConfD did not reply. `cause` names a fault of the network or of a clock. */
 export function explainSilentConfd(silent: readonly PeerConfdAnswer[]): { cause?: string; remedy: Remedy } {
+  const addresses = silent.flatMap(({ report }) => ('unreachableAt' in report ? [report.unreachableAt] : []));
+  if (addresses.length > 0) {
+    const cause = `the primary network does not reach ${addresses.join(', ')} from here`;
+    return { cause, remedy: advise('Repair that network. See', 'gnt-ha why GNH372') };
+  }
+
   const causes: string[] = [];
 
   for (const { peer, report } of silent) {

@@ -16,6 +16,7 @@ import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import { mayDeviceFenceNode } from '../../fencing/rules.ts';
 import { isOcfAgentJobSource } from '../../ganeti/jobs.ts';
 import { listHostFaultProblems } from '../../master/rules/handover.ts';
+import { isSymptomOfLostNetwork, listPrimaryNetworkProblems } from '../../master/rules/probed-faults.ts';
 import { listNodesCountedAgainstLimit } from '../../nodes/rules/offline.ts';
 import type { MarkOfflineOrReadmitDecision } from '../../nodes/rules/plan.ts';
 import {
@@ -214,10 +215,12 @@ function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
   // Report no node problems if this host's ssconf cannot be trusted. After a split brain, a host on the
   // losing side accepts the other master, but still has its old node flags.
   const areNodesKnown = quorum && !isMasterMissingFromCandidates(snapshot.ssconf);
+  const networkFaults = listPrimaryNetworkProblems(snapshot.cluster, snapshot.ssconf);
 
   const all = [
     ...secondCopies,
     ...forks,
+    ...networkFaults,
     // A host fault may be known both from Pacemaker and from the faulty node's own report. Prefer the node's
     // report, which contains the error message.
     ...listHostFaultProblems(snapshot, facts.successors).map(
@@ -237,7 +240,9 @@ function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
     ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
   ];
 
-  const causes = all.filter((problem) => !isSymptomOfFork(problem, forks));
+  const causes = all
+    .filter((problem) => !isSymptomOfFork(problem, forks))
+    .filter((problem) => !isSymptomOfLostNetwork(problem, networkFaults, snapshot.ssconf.masterNode));
   return dropRedundantProblems(causes, new Set(overdue.map(({ instance }) => instance)));
 }
 

@@ -1,8 +1,9 @@
-// Decides to which nodes a sick master, one with an unwritable disk or a crashing daemon, may hand its role.
+// Decides to which nodes a sick master, one with a faulty disk, daemon or network, may hand its role.
 // The state is kept in Pacemaker's node attributes, because such a master may be unable to write any file.
 
 import {
   findUnwritableDirectory,
+  hasLostPrimaryNetwork,
   readHostFaultAttribute,
   readMasterHandoverAttribute,
 } from '../../cluster/rules/host-fault-attributes.ts';
@@ -11,8 +12,10 @@ import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { findNodesWithState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { describeSuccessorObstacles, type MasterSuccessors } from '../../cluster/rules/successors.ts';
 import { hasEnoughNodesForMasterVote } from '../../cluster/rules/votes.ts';
+import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import type { HostFaultLocation } from '../../state/host-faults.ts';
 import { filterVotersForNewMaster } from './no-voting.ts';
 
 /**
@@ -37,11 +40,12 @@ const REST_MS = 900_000;
 const MAX_NODES = 3;
 
 /**
- * What a master with a local fault does about its role: nothing yet, keep it anyway, or offer it to other
- * nodes.
+ * What a master with a local fault does about its role: nothing yet, keep it anyway, offer it to other
+ * nodes, or ask to be fenced because they cannot reach it.
  */
 export type MasterHandoverDecision =
   | { readonly kind: 'wait' }
+  | { readonly kind: 'ask-for-fencing' }
   | { readonly kind: 'stay'; readonly problem: Problem }
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
 
@@ -72,21 +76,25 @@ export function decideMasterHandover(
   });
   if (successors === null) return stay('Pacemaker does not manage the role');
 
-  const obstacle = findHandoverObstacle(facts, successors);
+  const obstacle = findHandoverObstacle(facts, successors, sick.word);
   if (obstacle !== undefined) return stay(obstacle);
 
-  // Skip the nodes that recently had the master role or were offered it. If the fault is a crashing
-  // ganeti-maintd, skip them for as long as the fault lasts. That daemon runs only on the master, so there is
-  // no way to tell whether it would now work on those nodes.
+  // Skip the nodes that recently had the master role or were offered it. If the fault is in a daemon, skip
+  // them for as long as the fault lasts. Daemons are probed only on the master, so there is no way to tell
+  // whether they would now work on those nodes.
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
-  const sinceMs = (sick.word === 'ganeti-maintd' ? sick.atMs : nowMs) - REST_MS;
+  const sinceMs = (sick.word.startsWith('ganeti-') ? sick.atMs : nowMs) - REST_MS;
   const tried = cluster.states
+    .filter(({ pacemaker }) => readMasterHandoverAttribute(pacemaker)?.word !== 'fence')
     .filter(({ pacemaker }) => (readMasterHandoverAttribute(pacemaker)?.atMs ?? 0) > sinceMs)
     .map(({ node }) => node);
   const untried = successors.able.filter((node) => !tried.includes(node));
-  if (untried.length === 0 || tried.length >= MAX_NODES) {
+  const wasFencingTried = sick.word === 'network' && tried.includes(masterNode);
+  if (wasFencingTried || untried.length === 0 || tried.length >= MAX_NODES) {
     return stay(`a handover was attempted recently between ${tried.join(', ')}`);
   }
+
+  if (sick.word === 'network') return { kind: 'ask-for-fencing' };
 
   // Do not wait for running jobs if a node is fenced, because its guests need a working master to be
   // restarted.
@@ -99,7 +107,11 @@ export function decideMasterHandover(
 function findHandoverObstacle(
   { cluster, ssconf, ganeti }: HandoverFacts,
   successors: MasterSuccessors,
+  fault: HostFaultLocation,
 ): string | undefined {
+  // Ganeti's failover would wait minutes for a hung noded, and the next master would need that noded too.
+  if (fault === 'ganeti-noded') return 'a handover needs its ganeti-noded';
+
   if (successors.able.length === 0) {
     return `no node can take the role (${describeSuccessorObstacles(successors)})`;
   }
@@ -112,6 +124,10 @@ function findHandoverObstacle(
     return "too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote";
   }
 
+  if (fault === 'network' && !hasEnoughNodesForMasterVote(ssconf.nodeList.length, voters.size - 1)) {
+    return "without an answer from this node, a successor would lose Ganeti's vote";
+  }
+
   // Scenario: `a-sick-master-ends-no-backup-that-a-tag-keeps`.
   const backup = ganeti?.jobs.find(
     ({ status, summary }) => status === 'running' && summary.some((text) => text.startsWith('BACKUP_EXPORT')),
@@ -121,6 +137,19 @@ function findHandoverObstacle(
   }
 
   return undefined;
+}
+
+/**
+ * How long the master's request to be fenced must have stood. When a network returns after a general failure,
+ * the master's link may merely be the last one to come up.
+ */
+const FENCING_REQUEST_MS = 30_000;
+
+/** Whether a master is still without its primary network, and has been asking to be fenced for long enough. */
+export function isFencingOfMasterDue(master: PacemakerNode, nowMs: number): boolean {
+  const request = readMasterHandoverAttribute(master);
+  const hasAsked = request?.word === 'fence' && Math.abs(nowMs - request.atMs) >= FENCING_REQUEST_MS;
+  return hasAsked && hasLostPrimaryNetwork(master);
 }
 
 /** Returns the problem to report when a master with a local fault cannot hand its role over. */

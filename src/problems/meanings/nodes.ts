@@ -179,6 +179,12 @@ export const NODE_REASON_CODE_DEFINITIONS = {
     origin: 'monitor',
     is: ['fails-check'],
   },
+  [Reason.primaryNetworkLost]: {
+    severity: 'critical',
+    title: 'primary network lost',
+    origin: 'view',
+    is: ['fails-check'],
+  },
 
   [Reason.quorumAtRisk]: {
     severity: 'warning',

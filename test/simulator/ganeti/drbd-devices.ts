@@ -32,7 +32,7 @@ export function findPeerHost({ mirrors, findHost }: Ganeti, { on, name }: Mirror
 
 function canReach({ world, faults }: Ganeti, from: GanetiHost, to: GanetiHost): boolean {
   const isCut = [from, to].some(({ host }) => faults.cutMirrors?.includes(host.name));
-  return !isCut && world.connected(from.host, to.host);
+  return !isCut && world.linked(from.host, to.host);
 }
 
 /**

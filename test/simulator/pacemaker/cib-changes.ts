@@ -9,7 +9,7 @@ const POLL_MS = 50;
 /** Whether the token passes all hosts of the member's ring. Corosync delivers messages only then. */
 function isSettled({ world, members }: Cluster, { host, partition }: Member): boolean {
   const ring = members.filter((peer) => partition?.hosts.includes(peer.host));
-  return ring.every((peer) => peer.partition === partition && world.connected(host, peer.host));
+  return ring.every((peer) => peer.partition === partition && world.linked(host, peer.host));
 }
 
 /**

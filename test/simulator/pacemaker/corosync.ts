@@ -204,7 +204,7 @@ export class SimCorosync implements Corosync {
     const open = new Set(this.#daemons.filter(isUp));
     const found: Daemon[][] = [];
     for (const first of open) {
-      const component = [...open].filter((peer) => this.#world.connected(first.host, peer.host));
+      const component = [...open].filter((peer) => this.#world.linked(first.host, peer.host));
       for (const daemon of component) open.delete(daemon);
       found.push(component);
     }

@@ -339,6 +339,9 @@ function runAttrdUpdater(call: ProgramCall): CommandOutcome {
 function runCrmAttribute(call: ProgramCall): CommandOutcome {
   const { cluster, member, partition, args, changed, setPermanent } = call;
   const options = parseOptions(args);
+  const failed = RESOURCES.find((id) => options.get('--pattern') === `^fail-count-${id}#`);
+  if (failed !== undefined) return deleteFailCount(call, failed, options.get('--node'));
+
   const promotion = options.get('--promotion');
   const name = promotion === undefined ? options.get('--name') : `master-${promotion}`;
   const value = options.get('--update');
@@ -357,6 +360,18 @@ function runCrmAttribute(call: ProgramCall): CommandOutcome {
   } else {
     setAttribute(call, options.get('--node') ?? member.name, name, value);
   }
+  return exited(0, '');
+}
+
+function deleteFailCount(
+  { partition, changed }: ProgramCall,
+  resource: ResourceId,
+  node?: string,
+): CommandOutcome {
+  const history = [...partition.nodes.values()].find(({ member }) => member.name === node)?.history;
+  if (history !== undefined) getResourceRecord(history, resource).failCount = 0;
+
+  changed(partition);
   return exited(0, '');
 }
 

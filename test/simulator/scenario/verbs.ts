@@ -51,6 +51,11 @@ const hostVerbs: Verbs = {
   ),
   'power-on': forEachHost('HOST…', 'the host boots', ({ world }, host) => world.powerOn(host)),
   cut: forHosts('HOST…', 'these hosts can reach only each other', ({ world }, hosts) => world.cut(hosts)),
+  'cut-primary': forHosts(
+    'HOST…',
+    'each loses its primary network; Corosync and DRBD continue on a second one',
+    ({ world }, hosts) => world.cutPrimary(hosts),
+  ),
   heal: forHosts('HOST…', 'the network of these hosts works again', ({ world }, hosts) => world.heal(hosts)),
   'disk-full': forEachHost('HOST…', 'its disk is full', (_, { disk }) => {
     disk.fault = 'full';

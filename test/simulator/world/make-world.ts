@@ -131,7 +131,9 @@ export function makeWorld(specs: readonly HostSpec[]): World {
     hooks,
     lines,
     host: (name) => byName.get(name) ?? hosts.find(({ on, addresses }) => on && addresses.has(name)),
-    connected: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
+    connected: (from, to) =>
+      world.linked(from, to) && (from === to || (from.hasPrimaryNetwork && to.hasPrimaryNetwork)),
+    linked: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
     ...createSwitches(hooks, tracked),
     start: (host, spec) => {
       const started = startProcess(world, host, spec);
@@ -172,7 +174,7 @@ async function waitUntilIdle(tracked: ReadonlySet<TrackedProcess>): Promise<void
 function createSwitches(
   hooks: readonly Hooks[],
   tracked: ReadonlySet<TrackedProcess>,
-): Pick<World, 'cut' | 'heal' | 'powerOff' | 'powerOn'> {
+): Pick<World, 'cut' | 'cutPrimary' | 'heal' | 'powerOff' | 'powerOn'> {
   let segments = 0;
   const networkChanged = (): void => {
     for (const hook of hooks) hook.networkChanged?.();
@@ -184,8 +186,15 @@ function createSwitches(
       for (const host of hosts) host.segment = segments;
       networkChanged();
     },
+    cutPrimary: (hosts) => {
+      for (const host of hosts) host.hasPrimaryNetwork = false;
+      networkChanged();
+    },
     heal: (hosts) => {
-      for (const host of hosts) host.segment = 0;
+      for (const host of hosts) {
+        host.segment = 0;
+        host.hasPrimaryNetwork = true;
+      }
       networkChanged();
     },
     powerOff: (host) => {
@@ -218,6 +227,7 @@ function makeHost(spec: HostSpec, worldWallClock: () => number): SimHost {
     on: false,
     boot: 0,
     segment: 0,
+    hasPrimaryNetwork: true,
     skewMs: 0,
     addresses: new Set(),
     pids: new Map(),

@@ -17,7 +17,11 @@ export interface World {
   /** Finds a host by its name in Pacemaker or Ganeti, or by its address. */
   host(name: string): SimHost | undefined;
   /** Whether both hosts are on and in the same network segment. A host reaches itself as long as it is on. */
+  linked(from: SimHost, to: SimHost): boolean;
+  /** Whether the hosts are linked by the primary network, too. Only Corosync and DRBD can do without it. */
   connected(from: SimHost, to: SimHost): boolean;
+  /** Takes the primary network from each of these hosts. */
+  cutPrimary(hosts: readonly SimHost[]): void;
   /** Isolates these hosts: from now on they reach only each other. */
   cut(hosts: readonly SimHost[]): void;
   /** Brings these hosts back into the common network. */
@@ -59,6 +63,7 @@ export interface SimHost {
   boot: number;
   /** The network segment, within which hosts reach each other. A healthy network has only segment 0. */
   segment: number;
+  hasPrimaryNetwork: boolean;
   /** How far this host's clock is ahead of the world's clock, in milliseconds. */
   skewMs: number;
   /** Whether the host's power has failed, so that its fence device cannot switch it on. */

@@ -1,0 +1,130 @@
+// Replaces a master that has lost its primary network. No successor can read the configuration of such a
+// master or stop its daemons, so the master asks to be fenced, and its successor verifies the fault.
+
+import { askPeersAboutMaster } from '../cluster/peers.ts';
+import { fenceNodeIfPermitted } from '../cluster/power.ts';
+import { probePrimaryNetwork } from '../cluster/primary-network.ts';
+import { toFencingTarget } from '../cluster/rules/fencing-target.ts';
+import { copyNodeWithSimulatedState, findNode } from '../cluster/rules/node.ts';
+import { listNodesUnderMaintenance } from '../cluster/rules/quorum.ts';
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
+import { findMasterSuccessors } from '../cluster/rules/successors.ts';
+import { excludeNodes, findMajorityMaster } from '../cluster/rules/votes.ts';
+import { readDevicesFromProcDrbd } from '../drbd/devices.ts';
+import { isInSync } from '../drbd/rules/device.ts';
+import type { Env } from '../env/env.ts';
+import { formatTruncatedList, parenthesize } from '../env/format.ts';
+import { readConfig } from '../ganeti/config.ts';
+import { readProtectedInstances } from '../health/instances.ts';
+import type { ClusterStatus } from '../health/observe.ts';
+import { predictStartRefusal } from '../master/retry-start.ts';
+import { explainBlockedMasterHandover, isFencingOfMasterDue } from '../master/rules/handover.ts';
+import type { OwnNodeIdentity } from '../master/rules/role.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { MASTER_HANDOVER_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { queryResourcePlacement } from '../pacemaker/cib.ts';
+import { setTimestampedAttribute } from '../permissions/records.ts';
+import { addFencingTargetConditions } from '../permissions/rules/context.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
+import type { Problem } from '../problems/problem.ts';
+import { appendEvents } from '../state/event-log.ts';
+
+const TIMEOUT_MS = 5_000;
+
+/**
+ * Returns why this master must not ask to be fenced, or undefined if it may. Its guests may be well, so each
+ * of them must be known to start elsewhere.
+ * Scenario: `a-cut-off-master-keeps-a-guest-that-cannot-fail-over`.
+ */
+export function findObstacleToOwnFencing(
+  env: Env,
+  { snapshot, plan, votes }: ClusterStatus,
+): string | undefined {
+  const { cluster, ssconf } = snapshot;
+  const resting = listNodesUnderMaintenance(snapshot);
+  const target = toFencingTarget(ssconf.masterNode, { cluster, votes, resting });
+  const refusal = findPermissionRefusal(addFencingTargetConditions(plan.permissionContext, target), 'fence');
+  if (refusal !== undefined) return refusal.text;
+
+  const config = readConfig(env);
+  if (config.kind !== 'ok') return config.message;
+
+  const { instances, nodes } = config.value;
+  const protectedInstances = readProtectedInstances(env);
+  const stranded = instances()
+    .filter((instance) => nodes.get(instance.primary_node)?.name === ssconf.masterNode)
+    .filter(
+      ({ name, admin_state: state }) =>
+        state !== 'down' && state !== 'offline' && !protectedInstances.includes(name),
+    )
+    .map(({ name }) => name);
+  if (stranded.length > 0) return `${formatTruncatedList(stranded)} might not start on another node`;
+
+  // Scenario: `a-cut-off-master-with-the-only-current-copy-is-not-fenced`.
+  const areMirrorsInSync = (readDevicesFromProcDrbd(env) ?? []).every(isInSync);
+  return areMirrorsInSync ? undefined : 'it may have the only current copy of a DRBD disk';
+}
+
+/**
+ * Fences a master that has asked for it, if this node is its first successor and reaches all members but the
+ * master. Returns a problem if this node should fence the master, but cannot.
+ * Scenario: `a-primary-network-that-fails-for-all-nodes-moves-nothing`.
+ */
+export async function fenceCutOffMaster(
+  context: ActionContext & OwnNodeIdentity,
+  cluster: ClusterSnapshot,
+): Promise<Problem | undefined> {
+  const { env, me, ssconf } = context;
+  const { masterNode } = ssconf;
+  const master = findNode(cluster, masterNode).pacemaker;
+  if (master === undefined || !isFencingOfMasterDue(master, env.clock.now())) return undefined;
+
+  const successors = findMasterSuccessors(ssconf, cluster, await queryResourcePlacement(env, TIMEOUT_MS));
+  if (successors?.able[0] !== me) return undefined;
+
+  const { unreachable, isCutOff } = await probePrimaryNetwork(env, context, cluster);
+  const isOnlyMasterCutOff = !isCutOff && unreachable.join() === masterNode;
+  if (!isOnlyMasterCutOff) return undefined;
+
+  const refusal = await findObstacleToTakeover(context, cluster);
+  if (refusal !== undefined) {
+    return explainBlockedMasterHandover(masterNode, `${me} could not replace it ${parenthesize(refusal)}`);
+  }
+
+  // Close the request first, so that a fencing that fails is not repeated by every monitor.
+  const closed = await setTimestampedAttribute(env, master.name, MASTER_HANDOVER_ATTRIBUTE, { word: 'over' });
+  if (closed.kind === 'failed') return undefined;
+
+  const because = 'it is the master, and has lost its primary network';
+  appendEvents(env, 'monitor', [{ event: 'fencing-requested', node: masterNode, because }]);
+  const resting = listNodesUnderMaintenance({ cluster, ganeti: undefined });
+  const fenced = await fenceNodeIfPermitted(env, ssconf, 'automatic', masterNode, resting);
+  return fenced.kind === 'failed' ? explainBlockedMasterHandover(masterNode, fenced.message) : undefined;
+}
+
+/**
+ * Returns why the master role would not start here after the fencing of the master, if it would not.
+ * Scenario: `a-cut-off-master-is-not-fenced-while-no-node-could-replace-it`.
+ */
+async function findObstacleToTakeover(
+  context: ActionContext & OwnNodeIdentity,
+  cluster: ClusterSnapshot,
+): Promise<string | undefined> {
+  const { env, ssconf } = context;
+  const { masterNode, nodeList } = ssconf;
+  const states = cluster.states.map((state) =>
+    state.node === masterNode
+      ? copyNodeWithSimulatedState(state, 'fenced', `${masterNode} would be fenced`)
+      : state,
+  );
+
+  const [refusal, votes] = await Promise.all([
+    predictStartRefusal(context, { ...cluster, states }),
+    askPeersAboutMaster(env, ssconf, [{ ask: 'noded', nodes: excludeNodes(nodeList, masterNode) }]),
+  ]);
+  if (refusal !== undefined) return refusal.text;
+
+  return findMajorityMaster(votes, nodeList) === masterNode
+    ? undefined
+    : "too few nodes answer for Ganeti's vote";
+}
