@@ -19,7 +19,7 @@ If an administrator runs gnt-cluster master-failover, the scores change, and Pac
 
 The settings are Ganeti cluster tags, which gnt-ha setup writes from its configuration file. The key agents.master-mode (the tag ocf:ganeti-master:mode:full) selects what the monitor action checks.
 
-In partial mode (the default), monitor only checks whether this node has the master role. A failed daemon does not cause the role to move.
+In partial mode (the default), monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node moves the role if that fault lasts.
 
 In full mode, monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained. If an essential component does not work, monitor fails. Other problems are reported as degraded, with a reason.
 

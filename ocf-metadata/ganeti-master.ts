@@ -6,7 +6,7 @@ import { DEBUG_PARAMETER, describeModes } from './parameters.ts';
 /** Both forms of the master role check the same. */
 export const MASTER_MODES = describeModes('master', {
   partial:
-    'monitor only checks whether this node has the master role. A failed daemon does not cause the role to move.',
+    'monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node moves the role if that fault lasts.',
   full: 'monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained.',
 });
 

@@ -38,7 +38,7 @@ const TIMEOUT_MS = 5_000;
  */
 export function findObstacleToOwnFencing(
   env: Env,
-  { snapshot, plan, votes }: ClusterStatus,
+  { snapshot, plan, votes, instanceList }: ClusterStatus,
 ): string | undefined {
   const { cluster, ssconf } = snapshot;
   const resting = listNodesUnderMaintenance(snapshot);
@@ -51,13 +51,14 @@ export function findObstacleToOwnFencing(
 
   const { instances, nodes } = config.value;
   const protectedInstances = readProtectedInstances(env);
+  const running = instanceList?.instances
+    .filter(({ state }) => state === 'running')
+    .map(({ instance }) => instance);
   const stranded = instances()
     .filter((instance) => nodes.get(instance.primary_node)?.name === ssconf.masterNode)
-    .filter(
-      ({ name, admin_state: state }) =>
-        state !== 'down' && state !== 'offline' && !protectedInstances.includes(name),
-    )
-    .map(({ name }) => name);
+    .filter(({ name, admin_state: state }) => state === 'up' || running?.includes(name))
+    .map(({ name }) => name)
+    .filter((name) => !protectedInstances.includes(name));
   if (stranded.length > 0) return `${formatTruncatedList(stranded)} might not start on another node`;
 
   // Scenario: `a-cut-off-master-with-the-only-current-copy-is-not-fenced`.

@@ -5,20 +5,24 @@ import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { askPeersAboutMaster } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
+import { findMasterNamedByNoded } from '../cluster/rules/votes.ts';
 import type { Env } from '../env/env.ts';
 import { FAILED_MASTER_START_FILE } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { ActionResult } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { describeActiveSimulatedFaults } from '../ocf/simulation.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import { readRingSequence } from '../pacemaker/membership.ts';
 import { clearFailCounts } from '../permissions/pacemaker.ts';
+import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { isMasterRoleStarting } from '../state/run-state.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 import { observeMasterRoleAndDecide } from './observe.ts';
 import type { OwnNodeIdentity } from './rules/role.ts';
-import { decideStart, type StartPlan } from './rules/start.ts';
+import { decideStart } from './rules/start.ts';
 
 /** The record of a failed start of the master role on this node. */
 interface FailedStart {
@@ -49,16 +53,21 @@ async function fingerprintVoters(env: Env, ssconf: Ssconf): Promise<string> {
   const { noded } = await askPeersAboutMaster(env, ssconf, [
     { ask: 'noded', nodes: ssconf.nodeList, timeoutMs: TIMEOUT_MS.noded },
   ]);
-  return JSON.stringify([readRingSequence(env), ...noded]);
+  const agreeing = ssconf.nodeList.filter(
+    (node) => findMasterNamedByNoded({ noded }, node) === ssconf.masterNode,
+  );
+  return JSON.stringify([readRingSequence(env), agreeing]);
 }
 
 /**
- * Records a failed start of the master role. A start that its plan has refused is retried once it is allowed.
- * A start that has failed later, for example in Ganeti's vote, is retried once a voter has changed.
+ * Records a failed start of the master role. If Ganeti's own failover has failed, which includes its vote, the
+ * start is retried only after a voter has changed.
  */
-export async function recordFailedStart(env: Env, ssconf: Ssconf, { refusal }: StartPlan): Promise<void> {
-  const triedWith =
-    refusal === undefined ? await fingerprintVoters(env, ssconf) : readFailedStart(env)?.triedWith;
+export async function recordFailedStart(env: Env, ssconf: Ssconf, { reason }: ActionResult): Promise<void> {
+  const hasFailoverFailed = reason?.code === Reason.masterFailoverFailed;
+  const triedWith = hasFailoverFailed
+    ? await fingerprintVoters(env, ssconf)
+    : readFailedStart(env)?.triedWith;
   writeFailedStart(env, triedWith ?? '');
   invalidateNodePassCache(env);
 }
@@ -75,6 +84,9 @@ export async function retryFailedStart(
   const { env, me, ssconf } = context;
   const failed = readFailedStart(env);
   if (failed === undefined || isMasterRoleStarting(env)) return;
+
+  // The prediction does not know the faults that are simulated for the master agent.
+  if (describeActiveSimulatedFaults(env).length > 0) return;
 
   const placement = await queryResourcePlacement(env, TIMEOUT_MS.pacemaker);
   if (placement === undefined) return;

@@ -370,7 +370,7 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
 
   const applied = await applyStart(context, master, plan, deadline);
   if (applied.code !== ExitCode.success) {
-    await recordFailedStart(limitEnvToDeadline(env, deadline), master.ssconf, plan);
+    await recordFailedStart(limitEnvToDeadline(env, deadline), master.ssconf, applied);
     return applied;
   }
 

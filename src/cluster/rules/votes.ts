@@ -62,7 +62,7 @@ export function explainSilentConfd(silent: readonly PeerConfdAnswer[]): { cause?
   const addresses = silent.flatMap(({ report }) => ('unreachableAt' in report ? [report.unreachableAt] : []));
   if (addresses.length > 0) {
     const cause = `the primary network does not reach ${addresses.join(', ')} from here`;
-    return { cause, remedy: advise('Repair that network. See', 'gnt-ha why GNH372') };
+    return { cause, remedy: advise('Repair that network. See', 'gnt-ha status') };
   }
 
   const causes: string[] = [];

@@ -270,3 +270,16 @@ it('the text about another master agrees with the number of its voters', () => {
   assert.equal(describeVotesForOtherMaster({ by: ['h2'], master: 'h3' }), 'h2 names h3');
   assert.equal(describeVotesForOtherMaster({ by: ['h1', 'h2'], master: 'h3' }), 'h1, h2 name h3');
 });
+
+it('a ConfD at an unreachable address is blamed on the network', () => {
+  const unreachable = (peer: string, unreachableAt: string) =>
+    ({ peer, report: { kind: 'no-reply', reason: '', unreachableAt } }) as const;
+  const { cause, remedy } = explainSilentConfd([
+    unreachable('h1', '192.0.2.1'),
+    noReply('h2'),
+    unreachable('h3', '192.0.2.3'),
+  ]);
+
+  assert.equal(cause, 'the primary network does not reach 192.0.2.1, 192.0.2.3 from here');
+  assert.equal(formatRemedy(remedy), 'Repair that network. See: gnt-ha status');
+});
