@@ -79,6 +79,10 @@ function isOffAgain(run: Run, host: SimHost): boolean {
   return powerOnMs !== undefined && run.hasTyped(['cut', 'power-off', 'systemctl-poweroff'], powerOnMs);
 }
 
+function isFencedByHand({ fencedByHand, sim }: Run, { name }: SimHost): boolean {
+  return fencedByHand.has(name) && sim.ganeti.isOffline(name);
+}
+
 /** Whether there is no quorum, and too few running hosts can reach each other to form one. */
 function lacksMajority({ run }: Case): boolean {
   const { hosts } = run.sim.world;
@@ -93,7 +97,7 @@ function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => bo
     guest.copies.some(({ on, copy }) => on === name && copy.state === 'good'),
   );
   const isBeyondReach = (host: SimHost): boolean =>
-    isOutside(run, host) || isOffInBoth(alone, host) || isOffAgain(run, host);
+    isOutside(run, host) || isOffInBoth(alone, host) || isOffAgain(run, host) || isFencedByHand(run, host);
 
   return guest.runsOn.length === 0 && holders.every(isBeyondReach) && holders.some(isMissing);
 }
@@ -111,8 +115,11 @@ function waitsForFencing({ run, guest }: Case): boolean {
   );
 }
 
-/** Whether the guest is down during a pause, or because the node to which it had moved was shut down. */
-function isHeldByAdministrator({ run, guest }: Case): boolean {
+/** Whether the guest is down during a pause, or waits for a node that the administrator has shut down or fenced. */
+function isHeldByAdministrator(outage: Case): boolean {
+  const { run, guest } = outage;
+  if (needsNode(outage, (host) => isFencedByHand(run, host))) return true;
+
   const isClusterPaused = listQuorateHosts(run).some((host) => isPaused(host, run.nowMs, 0));
   const isNodeShutDown = run.shutDown.has(run.sim.world.host(guest.entry.primary_node)?.name ?? '');
   return guest.runsOn.length === 0 && (isClusterPaused || isNodeShutDown);

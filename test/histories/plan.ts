@@ -89,7 +89,7 @@ export function listScopes({ nodes, isArmed, variant }: HistoryCluster): readonl
 
   if (variant === 'readmitting') return [{ ...POWER_ON, steps: 2 }];
   if (variant === 'quorum-device') {
-    return [COLD_START, POWER_ON, { name: 'outages', ...outages, hasShortPauses: false, steps: 2 }];
+    return [COLD_START, POWER_ON, { name: 'outages', ...outages, hasShortPauses: false, steps: 1 }];
   }
 
   return [

@@ -31,6 +31,8 @@ export class Run {
   readonly withoutCorosync = new Set<string>();
   /** The hosts that have shut down on request, and have not booted since. */
   readonly shutDown = new Set<string>();
+  /** The hosts for which the administrator has run `gnt-ha fence`. */
+  readonly fencedByHand = new Set<string>();
   readonly beganMs: number;
   /** Undefined in a cluster that only observes, and once the administrator has begun to follow the advice. */
   comparison: Comparison | undefined;

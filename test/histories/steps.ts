@@ -294,6 +294,7 @@ async function carryOn(run: Run, { name }: SimHost): Promise<void> {
 
   const canFence = run.cluster.isArmed && faults.fencingFails.size === 0;
   if (isPair && !hasQuorum && canFence) {
+    run.fencedByHand.add(missing);
     await run.gntHa(name, `fence --yes ${missing}`);
     return;
   }

@@ -66,7 +66,7 @@ export const LONGER_OUTAGES = {
 
 function describeLossOfQuorum({ hasWatchdog, hasDrbd }: OutageFacts): string {
   if (hasWatchdog) return 'the remaining nodes reset themselves, which stops all guests';
-  return hasDrbd ? 'no guest starts, and guests whose mirror breaks freeze' : 'no guest starts';
+  return hasDrbd ? 'no guest starts, and guests whose mirror breaks can freeze' : 'no guest starts';
 }
 
 function describePulledPlug(facts: OutageFacts): string | undefined {
