@@ -8,7 +8,7 @@ import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndReadmit, bootAndWait, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
-import { assertNeverRestarted, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
+import { assertNeverRestarted, guestDrillsOn, type Placement, waitUntilSettled } from './guest-drills.ts';
 import { runWithoutMajority } from './without-majority.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
@@ -82,9 +82,13 @@ drill(
 );
 
 for (const when of ['together with it', 'before it'] as const) {
+  // After an earlier death the master has relaxed its write guard, so a DRBD guest would wait for consent.
+  const guests: Placement =
+    when === 'before it' ? { shop: 'master' } : { shop: 'master', db: ['master', 'third'] };
+
   drill(
     `a replaced master starts no guest if it wins the vote through a node that died ${when}`,
-    { shop: 'master', db: ['master', 'third'] },
+    guests,
     async ({ lab, client, master, second, third }) => {
       const dead = [master, second];
       if (when === 'before it') {
@@ -95,7 +99,7 @@ for (const when of ['together with it', 'before it'] as const) {
       await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
       await waitForNodeRoleStopped(lab, third);
       await runWithoutMajority(lab, third, dead);
-      await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name, { on: third })));
+      await Promise.all(Object.keys(guests).map((name) => client.waitUntilHeard(name, { on: third })));
 
       await lab.setBmcState({ dead: [] });
       await Promise.all(dead.map((host) => bootAndWait(lab, host)));
