@@ -14,34 +14,65 @@ const CONFD_TIMEOUT_MS = 200;
 /** The timeout for a TCP connection. It allows for one retransmission. */
 const CONNECT_TIMEOUT_MS = 1_500;
 
-/** The result of trying the primary address of each other member of Corosync. */
-interface PrimaryNetworkReach {
-  readonly unreachable: readonly string[];
-  /** Whether this node and the members that it reaches are at most half of all members. */
-  readonly isCutOff: boolean;
+/** The node from which the network is probed. */
+interface ProbingNode {
+  readonly me: string;
+  readonly ssconf: Ssconf;
 }
 
-/** Finds the members that do not react at their primary address. A stopped daemon does not count as that. */
-export async function probePrimaryNetwork(
+type Members = Pick<ClusterSnapshot, 'states'>;
+
+/** Whether this node and the members that it reaches are at most half of all members. */
+export async function isCutOffFromPrimaryNetwork(
   env: Env,
-  { me, ssconf }: { readonly me: string; readonly ssconf: Ssconf },
-  { states }: Pick<ClusterSnapshot, 'states'>,
-): Promise<PrimaryNetworkReach> {
-  const others = states
+  self: ProbingNode,
+  cluster: Members,
+): Promise<boolean> {
+  const others = listOtherMembers(self, cluster);
+  const areMost = (nodes: readonly string[]): boolean => 2 * nodes.length > others.length;
+
+  // Do not wait for connections that cannot change the result. One of them may be to a node that has just died.
+  const doubtful = await listDoubtful(env, self.ssconf, others);
+  return areMost(doubtful) && areMost(await filterUnreachable(env, self.ssconf, doubtful));
+}
+
+/** Returns the members that do not react at their primary address. A stopped daemon does not count as that. */
+export async function listUnreachableMembers(
+  env: Env,
+  self: ProbingNode,
+  cluster: Members,
+): Promise<readonly string[]> {
+  const doubtful = await listDoubtful(env, self.ssconf, listOtherMembers(self, cluster));
+  return await filterUnreachable(env, self.ssconf, doubtful);
+}
+
+function listOtherMembers({ me }: ProbingNode, { states }: Members): readonly string[] {
+  return states
     .filter(({ node, state, pacemaker }) => node !== me && state === 'member' && pacemaker?.type === 'member')
     .map(({ node }) => node);
+}
 
-  // If all other candidates answer, spare the remaining members the connections, which sshd would log.
-  const candidates = others.filter((node) => ssconf.masterCandidates.includes(node));
+/**
+ * Asks ConfD, and returns the nodes that must be tried over TCP. If all candidates answer, the other nodes are
+ * spared those connections, which sshd would log.
+ */
+async function listDoubtful(env: Env, ssconf: Ssconf, nodes: readonly string[]): Promise<readonly string[]> {
+  const candidates = nodes.filter((node) => ssconf.masterCandidates.includes(node));
   const { peerAnswers } = await askPeersAboutMaster(env, ssconf, [
-    { ask: 'confd', nodes: candidates.length > 0 ? candidates : others, timeoutMs: CONFD_TIMEOUT_MS },
+    { ask: 'confd', nodes: candidates.length > 0 ? candidates : nodes, timeoutMs: CONFD_TIMEOUT_MS },
   ]);
-  const answering = peerAnswers.filter(({ report }) => report.kind !== 'no-reply').map(({ peer }) => peer);
-  const doubtful = answering.length === peerAnswers.length ? [] : excludeNodes(others, ...answering);
 
-  const results = await Promise.all(doubtful.map((node) => isUnreachable(env, ssconf, node)));
-  const unreachable = doubtful.filter((_, index) => results[index]);
-  return { unreachable, isCutOff: 2 * unreachable.length > others.length };
+  const answering = peerAnswers.filter(({ report }) => report.kind !== 'no-reply').map(({ peer }) => peer);
+  return answering.length === peerAnswers.length ? [] : excludeNodes(nodes, ...answering);
+}
+
+async function filterUnreachable(
+  env: Env,
+  ssconf: Ssconf,
+  nodes: readonly string[],
+): Promise<readonly string[]> {
+  const results = await Promise.all(nodes.map((node) => isUnreachable(env, ssconf, node)));
+  return nodes.filter((_, index) => results[index]);
 }
 
 async function isUnreachable(env: Env, { primaryIps, sshPorts }: Ssconf, node: string): Promise<boolean> {

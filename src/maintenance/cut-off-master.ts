@@ -3,7 +3,7 @@
 
 import { askPeersAboutMaster } from '../cluster/peers.ts';
 import { fenceNodeIfPermitted } from '../cluster/power.ts';
-import { probePrimaryNetwork } from '../cluster/primary-network.ts';
+import { listUnreachableMembers } from '../cluster/primary-network.ts';
 import { toFencingTarget } from '../cluster/rules/fencing-target.ts';
 import { copyNodeWithSimulatedState, findNode } from '../cluster/rules/node.ts';
 import { listNodesUnderMaintenance } from '../cluster/rules/quorum.ts';
@@ -83,8 +83,8 @@ export async function fenceCutOffMaster(
   const successors = findMasterSuccessors(ssconf, cluster, await queryResourcePlacement(env, TIMEOUT_MS));
   if (successors?.able[0] !== me) return undefined;
 
-  const { unreachable, isCutOff } = await probePrimaryNetwork(env, context, cluster);
-  const isOnlyMasterCutOff = !isCutOff && unreachable.join() === masterNode;
+  const unreachable = await listUnreachableMembers(env, context, cluster);
+  const isOnlyMasterCutOff = unreachable.join() === masterNode;
   if (!isOnlyMasterCutOff) return undefined;
 
   const refusal = await findObstacleToTakeover(context, cluster);

@@ -1,7 +1,7 @@
 // Probes for the faults of a host that its files do not show: a lost primary network, and on the master a
 // Ganeti daemon that does not work.
 
-import { probePrimaryNetwork } from '../cluster/primary-network.ts';
+import { isCutOffFromPrimaryNetwork } from '../cluster/primary-network.ts';
 import { isDaemonMonitoringEnabled } from '../cluster/rules/pass-settings.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
@@ -63,7 +63,7 @@ export async function findLastingFault(
   broken: BrokenDaemon | undefined,
 ): Promise<HostFault | undefined> {
   const { me, ssconf } = self;
-  const { isCutOff } = await probePrimaryNetwork(env, self, cluster);
+  const isCutOff = await isCutOffFromPrimaryNetwork(env, self, cluster);
 
   const lastedMs = trackProbedFault(env, isCutOff ? 'network' : broken?.daemon);
   const graceMs = findGracePeriodMs({

@@ -18,6 +18,13 @@ export async function addSecondNetwork(lab: Lab): Promise<void> {
     const modify = ['gnt-node', 'modify', '--force', `--secondary-ip=${replicationAddress(host)}`];
     await lab.exec('h1', [...modify, fullName(host)], { timeoutMs: 60_000 });
   }
+
+  // Ganeti writes ssconf, from which setup takes the addresses, only after the job has ended.
+  const isWritten = async (): Promise<boolean> => {
+    const { stdout } = await lab.exec('h1', ['cat', '/var/lib/ganeti/ssconf_node_secondary_ips']);
+    return lab.hosts.every((host) => stdout.includes(replicationAddress(host)));
+  };
+  await lab.waitFor('the secondary addresses in ssconf', isWritten, 120_000, 1_000);
 }
 
 /** Drops Corosync's packets on a host, until `healCorosync` or a boot. noded still answers. */

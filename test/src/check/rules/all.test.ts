@@ -1140,3 +1140,24 @@ it('a Pacemaker that does not answer is one cause, however many answers are miss
   );
   assert.ok(causes.every(({ ids }) => ids.length > 5));
 });
+
+describe('a candidate with an old configuration', () => {
+  const answered = { kind: 'answered', master: 'a', serial: 6 } as const;
+  const silent = { kind: 'no-reply', reason: '' } as const;
+
+  function assess(report: typeof answered | typeof silent): string {
+    const peerAnswers = [
+      { peer: 'b', report: answered },
+      { peer: 'c', report },
+    ];
+    const snapshot = { ...HEALTHY.snapshot, peers: { peerAnswers, mySerial: undefined } };
+    return JSON.stringify(
+      evaluateChecks({ ...HEALTHY, ...answering('bc', { serial: 6 }), snapshot }).results,
+    );
+  }
+
+  it('is to get a new copy only if no other candidate is silent', () => {
+    assert.match(assess(answered), /redist-conf/);
+    assert.doesNotMatch(assess(silent), /redist-conf/);
+  });
+});
