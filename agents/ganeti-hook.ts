@@ -14,14 +14,22 @@ const EXIT_MESSAGE = 65;
  * Runs the instance hook if Ganeti has set `GANETI_INSTANCE_NAME`, and otherwise the cluster hook.
  *
  * The argument `master-stopped` selects a third task: killing the Ganeti jobs that still run on this node
- * after its master daemons have stopped.
+ * after its master daemons have stopped. With `instance-stopped`, it seals the instance's DRBD copies.
  */
 export async function main([argument]: readonly string[]): Promise<void> {
   const env = createRealEnv(process.env, () => {});
   const instance = env.vars.GANETI_INSTANCE_NAME;
 
   if (argument === 'master-stopped') return runMasterStoppedHook(env);
-  return instance === undefined ? runClusterHook(env) : runInstanceHook(env, instance);
+  if (instance === undefined) return runClusterHook(env);
+  return argument === 'instance-stopped'
+    ? runInstanceStoppedHook(env, instance)
+    : runInstanceHook(env, instance);
+}
+
+async function runInstanceStoppedHook(env: Env, instance: string): Promise<void> {
+  const { sealAfterShutdownJob } = await import('../src/instances/seals.ts');
+  await sealAfterShutdownJob(env, instance);
 }
 
 async function runMasterStoppedHook(env: Env): Promise<void> {

@@ -7,7 +7,7 @@ import { DRBD_STATE_FILE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { replacePersistentFile } from '../state/state-file.ts';
 import { type DrbdCibState, findNewerDataRecord, type NewerDataRecord } from './rules/newer-data-records.ts';
-import type { NewerDataSinceMsByVolume, WriteGuardedVolumes } from './rules/node.ts';
+import type { NewerDataSinceMsByVolume, SealedVolumes, WriteGuardedVolumes } from './rules/node.ts';
 
 interface LocalDrbdState {
   /** The volumes that this node may write without its DRBD peer only after recording that in the CIB. */
@@ -20,6 +20,7 @@ interface LocalDrbdState {
   readonly recorded: NewerDataSinceMsByVolume;
   /** The CIB's records that a DRBD peer has newer data than this node, as last read. */
   readonly rivals: readonly NewerDataRecord[];
+  readonly sealed: SealedVolumes;
 }
 
 /**
@@ -46,6 +47,7 @@ const LOCAL_STATE = v.object({
     v.array(v.object({ volume: v.string(), node: v.string(), sinceMs: v.number(), isGivenUp: v.boolean() })),
     [],
   ),
+  sealed: v.fallback(v.record(v.string(), v.string()), {}),
 });
 
 function parseLocalState(content: unknown): LocalDrbdState {
@@ -60,7 +62,7 @@ function parseLocalState(content: unknown): LocalDrbdState {
  */
 export function readLocalDrbdState({ files }: Env): LocalDrbdState {
   const read = files.read(DRBD_STATE_FILE);
-  if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, recorded: {}, rivals: [] };
+  if (read.kind === 'missing') return parseLocalState({ duty: { kind: 'none' } });
 
   return parseLocalState(read.kind === 'ok' ? parseJson(read.value) : undefined);
 }

@@ -13,7 +13,11 @@ type MetaDisk = v.InferOutput<typeof DRBD_COPIES_SCHEMA>[number];
 
 const TIMEOUT_MS = 3_000;
 
-function toDrbdmetaArgs({ minor, metaVolume }: MetaDisk, ...command: readonly string[]): readonly string[] {
+/** Returns the arguments with which `drbdmeta` runs a command on the metadata of a copy. */
+export function toDrbdmetaArgs(
+  { minor, metaVolume }: MetaDisk,
+  ...command: readonly string[]
+): readonly string[] {
   return ['--force', String(minor), 'v08', `/dev/${metaVolume}`, 'flex-external', ...command];
 }
 

@@ -15,6 +15,7 @@ import { hasConnectedSinceBoot } from './rules/connection-history.ts';
 import {
   type DrbdCibState,
   parseDrbdCibState,
+  toComparisonPropertyName,
   toWriteGuardPropertyName,
 } from './rules/newer-data-records.ts';
 import { explainMissingCibWriteQuorum, hasMajorityOfNodes } from './rules/write-quorum.ts';
@@ -102,7 +103,7 @@ export async function commitCibProperties(
 }
 
 /**
- * Deletes the write guards of the absent nodes if this node has booted without a majority.
+ * Deletes the write guards of the absent nodes, and all seals, if this node has booted without a majority.
  *
  * A write guard says: "if this node has written without its DRBD peer, the CIB has a record of that". Our CIB
  * cannot guarantee that, because it may lack records from the time when this node was down. It will also
@@ -114,7 +115,7 @@ export async function commitCibProperties(
 async function distrustAbsentNodes(
   env: Env,
   state: ClusterState,
-  { guards }: DrbdCibState,
+  { guards, comparisons }: DrbdCibState,
 ): Promise<Attempt> {
   const hasAllRecords =
     hasMajorityOfNodes(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
@@ -122,7 +123,8 @@ async function distrustAbsentNodes(
 
   const guarded = [...guards.keys()];
   const absent = guarded.filter((node) => !isOnline(state, node, guarded));
-  return await deleteProperties(env, absent.map(toWriteGuardPropertyName), CIB_TIMEOUT_MS);
+  const names = [...absent.map(toWriteGuardPropertyName), ...comparisons.map(toComparisonPropertyName)];
+  return await deleteProperties(env, names, CIB_TIMEOUT_MS);
 }
 
 /** Whether Pacemaker shows `node`, which is one of `ganetiNames`, as online and clean. */

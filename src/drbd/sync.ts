@@ -22,7 +22,7 @@ import {
   listFencePeerCalls,
   reportSuspendedIoAsHealthProblem,
 } from './fence-peer-calls.ts';
-import { updateLocalDrbdState } from './local-state.ts';
+import { readLocalDrbdState, updateLocalDrbdState } from './local-state.ts';
 import { runLocked } from './lock.ts';
 import { abortMigrationOfDevice, mustDelayFencePeerForMigration } from './migration.ts';
 import { type DrbdSnapshot, observeDrbd, type QuorateSnapshot } from './observe.ts';
@@ -32,12 +32,14 @@ import {
   findNewerDataRecord,
   findPeerNewerDataRecord,
   formatNewerDataRecord,
+  toComparisonPropertyName,
   toNewerDataPropertyName,
 } from './rules/newer-data-records.ts';
 import {
   decideFencePeerVerdict,
   type FencePeerVerdict,
   isAwaitingFencePeerVerdict,
+  keepBindingSeals,
   type LocalDevice,
   listNewerDataRecordsToStore,
   listObsoleteNewerDataRecords,
@@ -99,6 +101,7 @@ async function runRound(env: Env, configured: readonly ConfiguredDrbdDevice[]): 
     duty: snapshot.guardScope,
     unrecorded: snapshot.unrecorded,
     recorded: snapshot.recorded,
+    sealed: keepBindingSeals(readLocalDrbdState(env).sealed, snapshot),
     rivals: listRecordsBlockingPromotion(me, devices, records.ahead),
   });
 
@@ -114,7 +117,9 @@ async function runRound(env: Env, configured: readonly ConfiguredDrbdDevice[]): 
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
   const obsolete = listObsoleteNewerDataRecords(snapshot).map(toNewerDataPropertyName);
-  const cleaned = await deleteProperties(env, obsolete, CIB_TIMEOUT_MS);
+  // Without the handler a node can write alone unnoticed, so no seal may count when it is enabled again.
+  const voidSeals = records.siteHelper === undefined ? records.comparisons.map(toComparisonPropertyName) : [];
+  const cleaned = await deleteProperties(env, [...obsolete, ...voidSeals], CIB_TIMEOUT_MS);
 
   const outcome = answered.kind === 'failed' ? answered : cleaned;
   return { kind: 'ok', value: { snapshot: { ...snapshot, cluster: writeQuorum.value }, outcome } };
@@ -203,6 +208,7 @@ function decideAndSaveVerdicts(
   const facts = {
     me,
     guardScope,
+    sealed: readLocalDrbdState(env).sealed,
     records: stored.records,
     failure: stored.failure?.message,
     hasOutlastedPeer: hasOutlastedPeer(lease),

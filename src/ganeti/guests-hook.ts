@@ -7,13 +7,22 @@ import { sendHookRequest } from './hooks.ts';
 import { type NodedEndpoint, SLOW_CALL_TIMEOUT_MS } from './noded.ts';
 import { QEMU_STATE_SCHEMA } from './qmp.ts';
 
+const MINOR = v.pipe(v.number(), v.integer(), v.minValue(0));
+
+const VOLUME_PATH = /^\w[\w.+-]*\/\w[\w.+-]*$/;
+
 /**
  * The schema of the DRBD copies in a request. A copy whose `metaVolume` is not of the form `GROUP/NAME` is
  * dropped.
  */
 export const DRBD_COPIES_SCHEMA = v.pipe(
-  v.array(v.object({ minor: v.pipe(v.number(), v.integer(), v.minValue(0)), metaVolume: v.string() })),
-  v.filterItems(({ metaVolume }) => /^\w[\w.+-]*\/\w[\w.+-]*$/.test(metaVolume)),
+  v.array(v.object({ minor: MINOR, metaVolume: v.string() })),
+  v.filterItems(({ metaVolume }) => VOLUME_PATH.test(metaVolume)),
+);
+
+/** DRBD copies with the names of their data volumes. One invalid copy makes the whole request invalid. */
+const NAMED_COPIES = v.array(
+  v.object({ minor: MINOR, metaVolume: v.pipe(v.string(), v.regex(VOLUME_PATH)), volume: v.string() }),
 );
 
 /**
@@ -34,6 +43,17 @@ export const GUESTS_HOOK_REQUEST_SCHEMA = v.variant('kind', [
   v.object({ kind: v.literal('inspect-copies'), copies: DRBD_COPIES_SCHEMA }),
   v.object({ kind: v.literal('accept-outdated'), copies: DRBD_COPIES_SCHEMA }),
   v.object({ kind: v.literal('mark-outdated'), copies: DRBD_COPIES_SCHEMA }),
+  // The next two requests compare and seal the copies of a stopped instance (src/drbd/seal.ts).
+  v.object({ kind: v.literal('read-generations'), copies: NAMED_COPIES }),
+  v.object({
+    kind: v.literal('equalize-copies'),
+    /** Ganeti's name of the node that receives the request. */
+    node: v.pipe(v.string(), v.regex(/^\w[\w.-]*$/)),
+    copies: NAMED_COPIES,
+    /** The generation that both nodes have reported, by volume. */
+    uuids: v.record(v.string(), v.string()),
+    shouldSeal: v.boolean(),
+  }),
   // Closes the TCP connections of migrations to dead nodes. QMP's `migrate_cancel` is not used, because it
   // would also cancel a migration to a live node. Cancelling one that is just completing could leave the
   // guest running on both nodes.
@@ -54,7 +74,7 @@ export type GuestsHookRequest = v.InferOutput<typeof GUESTS_HOOK_REQUEST_SCHEMA>
 
 type GuestsQuestion = Extract<
   GuestsHookRequest,
-  { kind: 'report-guests' | 'probe-node' | 'inspect-copies' | 'report-master' }
+  { kind: 'report-guests' | 'probe-node' | 'inspect-copies' | 'read-generations' | 'report-master' }
 >;
 
 /**
@@ -62,7 +82,10 @@ type GuestsQuestion = Extract<
  *
  * Send them with `requestGuestOrDrbdChangeOnNode`, which checks that ganeti-ha is allowed to make the change.
  */
-export type MutatingGuestsHookRequest = Exclude<GuestsHookRequest, GuestsQuestion>;
+export type MutatingGuestsHookRequest = Exclude<GuestsHookRequest, GuestsQuestion | EqualizeRequest>;
+
+/** The request to correct and seal the metadata of equal DRBD copies. Send it with `requestEqualDrbdMetadata`. */
+export type EqualizeRequest = Extract<GuestsHookRequest, { kind: 'equalize-copies' }>;
 
 /**
  * The requests that the hook answers in its shell script, as lines of text.
@@ -75,6 +98,13 @@ export type ShellAnsweredHookRequest = { readonly kind: 'take-fingerprint' | 're
  * The minors of the DRBD devices that cannot become Primary, because their data is incomplete or outdated.
  */
 const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.array(v.number()) });
+
+const GENERATION = v.object({
+  uuid: v.string(),
+  claimsNewerData: v.boolean(),
+  isOutdated: v.boolean(),
+  isSealed: v.boolean(),
+});
 
 /** What the hook prints for each request. */
 const GUESTS_ANSWERS = {
@@ -96,6 +126,8 @@ const GUESTS_ANSWERS = {
   'inspect-copies': COPY_STATES,
   'accept-outdated': COPY_STATES,
   'mark-outdated': COPY_STATES,
+  'read-generations': v.object({ generations: v.record(v.string(), GENERATION), isComplete: v.boolean() }),
+  'equalize-copies': v.object({ isDone: v.boolean() }),
   'close-transfers': v.variant('kind', [
     v.object({ kind: v.literal('ended'), count: v.number() }),
     v.object({ kind: v.literal('failed'), message: v.string() }),

@@ -50,6 +50,8 @@ export interface DrbdDiskStateOnNode {
   readonly unrecordedSinceMs?: number | undefined;
   /** The state from DRBD's on-disk metadata. Set only for an inactive copy that DRBD would not promote. */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
+  /** Whether the metadata of an inactive copy have our seal. They are read only if the answer matters. */
+  readonly isSealed?: boolean | undefined;
 }
 
 /** What one node has reported about its guests and mirrors, or why it has reported nothing. */

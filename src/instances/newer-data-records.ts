@@ -5,6 +5,7 @@ import {
   findNewerDataRecord,
   findPeerNewerDataRecord,
   formatNewerDataRecord,
+  toComparisonPropertyName,
   toNewerDataPropertyName,
   WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY,
 } from '../drbd/rules/newer-data-records.ts';
@@ -75,6 +76,7 @@ export async function giveUpUnreplicatedWrites(
 /**
  * Brings the CIB's DRBD state in line with Ganeti's configuration:
  * - Removes the newer-data records of disks that no longer exist on their node.
+ * - Removes the comparisons of disks that are active again, or belong to no instance.
  * - Updates the list of volumes whose instances are tagged to prefer availability. The nodes need this list,
  *   because only the master knows the tags.
  * Scenario: `a-record-goes-away-with-its-disk`.
@@ -95,14 +97,19 @@ export async function pruneRecordsAndStoreExemptVolumes(
   const orphaned = records.ahead.filter(
     ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
   );
-  await deleteProperties(env, orphaned.map(toNewerDataPropertyName), CIB_TIMEOUT_MS);
+  const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
+  const instanceOf = new Map(disks.map(({ volume, instance }) => [volume, instance]));
+  const ended = records.comparisons.filter(
+    ({ volume }) => config.instance(instanceOf.get(volume) ?? '')?.object.disks_active !== false,
+  );
+  const names = [...orphaned.map(toNewerDataPropertyName), ...ended.map(toComparisonPropertyName)];
+  await deleteProperties(env, names, CIB_TIMEOUT_MS);
 
   // Remove a volume from the exempt list only while its mirror is in sync. A node that is cut off still uses
   // the old list, and may be writing to the volume alone without recording that.
   const isExempt = ({ instance, volume }: DrbdDisk): boolean =>
     exemptInstances.has(instance) ||
     (records.exempt.includes(volume) && instances.get(instance)?.mirror !== 'in-sync');
-  const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
   const exempt = [...new Set(disks.filter(isExempt).map(({ volume }) => volume))].sort();
 
   if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join()) {

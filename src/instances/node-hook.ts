@@ -36,6 +36,14 @@ export async function handleGuestsHookRequest(
     case 'mark-outdated':
       await markCopiesOutdated(env, request.copies);
       return await findUnpromotableCopies(env, request.copies);
+    case 'read-generations': {
+      const { readGenerations } = await import('../drbd/seal.ts');
+      return await readGenerations(env, request.copies);
+    }
+    case 'equalize-copies': {
+      const { equalizeCopies } = await import('../drbd/seal.ts');
+      return { isDone: await equalizeCopies(env, request) };
+    }
     case 'close-transfers':
       return await actionsOrderedByMaster.closeConnections(env, request.addresses, request.port);
     case 'wake-guest':

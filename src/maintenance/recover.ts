@@ -125,10 +125,8 @@ export async function describeUnusableDrbdCopies(
   const asked = await Promise.all(
     peers.map(async (peer) => [peer.name, await askNodeForGuestsAndMirrors(access, peer, 'list')] as const),
   );
-  const [answers, records] = await Promise.all([
-    inspectInactiveDrbdCopies(access, new Map(asked)),
-    queryNewerDataRecords(env),
-  ]);
+  const records = await queryNewerDataRecords(env);
+  const answers = await inspectInactiveDrbdCopies(access, new Map(asked), records);
 
   const known = { answers, records, hasMajority: hasMajorityOfNodes(cluster.answer.value) };
   const survivors = new Map(

@@ -12,6 +12,7 @@ import {
 import type { Daemon, DaemonStartStopResult } from '../ganeti/daemons.ts';
 import type { InstanceForNodedRpc } from '../ganeti/guest-config.ts';
 import {
+  type EqualizeRequest,
   type GuestsHookResult,
   type MutatingGuestsHookRequest,
   runGuestsHook,
@@ -134,6 +135,15 @@ export function requestGuestOrDrbdChangeOnNode<Order extends MutatingGuestsHookR
   return runIfAllowed(noded.env, permissionContext, ACTIONS_BY_ORDER[kind], () =>
     runGuestsHook(noded, order),
   );
+}
+
+/** Asks our hook on a node to correct and seal the metadata of DRBD copies that equal those of their peer. */
+export function requestEqualDrbdMetadata(
+  noded: NodedEndpoint,
+  permissionContext: PermissionContextFor<'seal-copies'>,
+  request: EqualizeRequest,
+): Promise<GuestsHookResult<'equalize-copies'>> {
+  return runIfAllowed(noded.env, permissionContext, 'seal-copies', () => runGuestsHook(noded, request));
 }
 
 /** Sends a request to the hook that runs the administrator's repair commands. A query needs no permission. */

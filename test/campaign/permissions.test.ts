@@ -99,6 +99,7 @@ const SCENARIOS: Readonly<
   'wake-guest': { automatic: 'instances/a-guest-that-our-migration-has-frozen-is-woken' },
   'end-second-copy': { person: 'instances/a-second-copy-on-a-node-that-returns-is-the-first-problem' },
   'choose-copy': { automatic: TWO_COPIES, person: TWO_COPIES },
+  'seal-copies': { automatic: 'drbd/a-stopped-instance-that-was-moved-starts-without-its-old-node' },
   'remove-volume': { person: 'maintenance/readmit-brings-back-what-a-failure-took-and-removes-old-volumes' },
   'react-to-fault': { automatic: 'incidents/repair-commands-run-on-one-node-at-a-time' },
   'block-dead-node': { automatic: MASTER_DIES },

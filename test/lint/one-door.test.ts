@@ -42,7 +42,7 @@ it('only the writes of our own records leave src/permissions without a row of th
 });
 
 it('the actions that nothing forbids are imported only by the code that they are meant for', () => {
-  assertUsers(/permissions\/orders\.ts/, 'drbd/metadata instances/node-hook');
+  assertUsers(/permissions\/orders\.ts/, 'drbd/metadata drbd/seal instances/node-hook');
   assertUsers(
     /permissions\/drbd\.ts/,
     'drbd/devices drbd/usermode-helper drbd/migration drbd/sync maintenance/shutdown',
@@ -56,7 +56,7 @@ describe('outside src/permissions and the changes folders', () => {
       /\b(runTool|queryXml)\b|\.run\(|\benv\.run\b|Env[,[][^>]*'run'|\brun\(\{|\{[\w, ]*\brun\b[\w, ]*\}(: Env| = \S*env)/,
       // They only ask questions.
       `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
-      drbd/migration fencing/power-status fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
+      drbd/migration drbd/seal fencing/power-status fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
       pacemaker/failure-detection pacemaker/fencing pacemaker/cancelled-monitors pacemaker/membership pacemaker/quorum
       pacemaker/scheduler placement/observe setup/observe shunning/program`,
       // They pass on what their callers give them, or have a `run` of their own.

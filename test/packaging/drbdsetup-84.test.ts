@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { DRBD_HELPER_PATH, DRBD_TWO_PRIMARIES_DIR } from '../../src/env/paths.ts';
+import { DRBD_HELPER_PATH, DRBD_METADATA_LOCKS_DIR, DRBD_TWO_PRIMARIES_DIR } from '../../src/env/paths.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const SCRIPT = readFileSync(join(import.meta.dirname, '../../agents/drbd/drbdsetup-84'), 'utf8');
@@ -19,7 +19,7 @@ const PROMOTED = { status: 0, stderr: '' };
 /** Minor 1 has the next of `states` after each pause, and keeps the last. DRBD refuses the first `refusals` commands. */
 function makeNode(states: readonly string[], refusals: number) {
   const { root, script, lines } = scriptRoot();
-  script('/wrapper', SCRIPT.replaceAll(/([ =])\/(lib|etc|proc|run)\//g, `$1${root}/$2/`));
+  script('/wrapper', SCRIPT.replaceAll(/([ =<])\/(lib|etc|proc|run)\//g, `$1${root}/$2/`));
   script(DRBD_HELPER_PATH, '');
   script(MODPROBE_FILE, '');
   for (const [index, state] of states.entries()) {
@@ -37,7 +37,7 @@ function makeNode(states: readonly string[], refusals: number) {
     const { status, stderr } = spawnSync(join(root, 'wrapper'), command.split(' '), options);
     return { status, stderr, calls: lines('/calls') };
   };
-  return { root, run };
+  return { root, run, script };
 }
 
 test('a promotion that DRBD allows does not wait for the peer', () => {
@@ -92,6 +92,15 @@ for (const command of [
     assert.equal(stderr.includes('the fencing policy was not changed'), command.includes('--fencing'));
   });
 }
+
+test('a disk is attached only when no living process changes metadata', () => {
+  const { root, run, script } = makeNode([], 0);
+  script(`${DRBD_METADATA_LOCKS_DIR}/7`, '');
+  writeFileSync(`${root}${DRBD_METADATA_LOCKS_DIR}/7`, '77 1\n');
+  script('/proc/77/stat', '');
+  script('/bin/sleep', 'echo pause >>calls; rm -r proc/77');
+  assert.deepEqual(run('attach 7 data').calls, ['pause', 'attach 7 data']);
+});
 
 test('a resource of the site keeps its own policy', () => {
   assert.deepEqual(makeNode([], 0).run('attach 7 data').calls, ['attach 7 data']);

@@ -168,6 +168,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.SHUN_LOCK_FILE,
       paths.DRBD_LOCK_FILE,
       paths.DRBD_POLICY_LOCK_FILE,
+      paths.DRBD_METADATA_LOCKS_DIR,
       paths.NOTIFY_LOCK_FILE,
     ],
   ],

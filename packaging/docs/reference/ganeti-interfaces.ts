@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { INSTANCE_START_GATE_HOOKS } from '../../../src/ganeti/job-preconditions.ts';
 import { NODED_PORT } from '../../../src/ganeti/noded.ts';
-import { NODE_HOOKS } from '../../deb/contents.ts';
+import { INSTANCE_STOP_HOOK, NODE_HOOKS } from '../../deb/contents.ts';
 import { code, definitions, page } from './markdown.ts';
 
 const NODED = {
@@ -68,7 +68,7 @@ export function interfacesPage(): string {
     '## Hooks',
     'The package links its hooks into `/etc/ganeti/hooks`. They report node changes to Pacemaker and refuse dangerous jobs. On a cluster without Pacemaker, the `master-ip-turnup` hook starts the maintenance daemon if you have enabled its service.',
     `Node hooks: ${NODE_HOOKS.map(code).join(', ')}.`,
-    `Instance hooks: ${INSTANCE_START_GATE_HOOKS.map(code).join(', ')}.`,
+    `Instance hooks: ${[...INSTANCE_START_GATE_HOOKS, INSTANCE_STOP_HOOK].map(code).join(', ')}.`,
     '### A Ganeti command is refused',
     'The node hooks refuse to set a running cluster member offline, or to remove, drain or demote the only other master candidate. They also refuse to add a node that lacks the package or a fence device, and to remove a member while another is down or while the watchdog needs its vote.',
     'The instance hooks refuse a start, failover or migration that could run an instance twice, or start it on an outdated or incomplete DRBD copy. On a master where Pacemaker does not run the master role, they also check that no other node has become the master. While Pacemaker does not answer, a node that reports a process of the instance still causes a refusal, but a silent node does so only if it is online and may have received the instance in a failed migration. They do not protect you if ganeti-ha fails to answer.',

@@ -1,6 +1,7 @@
 // The cluster properties that protect against using an outdated DRBD copy:
 // - A newer-data record says that one copy may have writes that its peer lacks.
 // - A write guard is a node's promise to store such a record before it writes without its peer.
+// - A comparison says whether the two copies of a stopped instance were equal, and have been sealed.
 // See docs/internals/drbd-records.md.
 
 import { formatIsoSeconds } from '../../env/format.ts';
@@ -31,6 +32,15 @@ type GuardState =
   /** The node's running guests may write without a record, because no failover could follow its loss. */
   | 'relaxed';
 
+/** The result of comparing the two inactive copies of a disk. */
+interface Comparison {
+  readonly volume: string;
+  /** The serial number that the instance had. It only tells the daemon when to compare the copies again. */
+  readonly serial: string | undefined;
+  /** Whether the copies were equal, and each node has promised not to promote its own without a record. */
+  readonly isSealed: boolean;
+}
+
 /** Everything that ganeti-ha stores about DRBD in the CIB. */
 export interface DrbdCibState {
   /**
@@ -44,6 +54,7 @@ export interface DrbdCibState {
    */
   readonly guards: ReadonlyMap<string, GuardState>;
   readonly ahead: readonly NewerDataRecord[];
+  readonly comparisons: readonly Comparison[];
   /**
    * The volumes of instances that are tagged to prefer availability. Writes to them continue after the loss
    * of the DRBD peer, even if that loss cannot be recorded in the CIB.
@@ -57,6 +68,7 @@ export const EMPTY_DRBD_CIB_STATE: DrbdCibState = {
   siteHelper: undefined,
   guards: new Map(),
   ahead: [],
+  comparisons: [],
   exempt: [],
 };
 
@@ -76,6 +88,8 @@ const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 
 const AHEAD_PREFIX = 'ganeti-ha-drbd-ahead-';
 
+const COMPARISON_PREFIX = 'ganeti-ha-drbd-stopped-';
+
 /** Returns the name of the cluster property for a node's write guard. See `GuardState`. */
 export function toWriteGuardPropertyName(node: string): string {
   return GUARD_PREFIX + node;
@@ -86,8 +100,27 @@ export function toWriteGuardPropertyName(node: string): string {
  * includes the node, so that two DRBD peers never overwrite each other's record.
  */
 export function toNewerDataPropertyName({ volume, node }: Pick<NewerDataRecord, 'volume' | 'node'>): string {
-  const safeVolume = volume.replaceAll(/[^\w.-]/g, '_');
-  return `${AHEAD_PREFIX}${safeVolume}-${node}`;
+  return `${AHEAD_PREFIX}${toSafeName(volume)}-${node}`;
+}
+
+function toSafeName(volume: string): string {
+  return volume.replaceAll(/[^\w.-]/g, '_');
+}
+
+/** Returns the name of the cluster property that stores a comparison. */
+export function toComparisonPropertyName({ volume }: Comparison): string {
+  return COMPARISON_PREFIX + toSafeName(volume);
+}
+
+/** Returns the name and the value of the cluster property that stores a comparison. */
+export function formatComparison(comparison: Comparison): readonly [string, string] {
+  const { volume, serial, isSealed } = comparison;
+  return [toComparisonPropertyName(comparison), `${isSealed ? 'sealed' : 'unsealed'} ${volume} ${serial}`];
+}
+
+function parseComparison(value: string): Comparison {
+  const [state, volume = '', serial] = value.split(' ');
+  return { volume, serial, isSealed: state === 'sealed' };
 }
 
 /** Returns the name and the value of the cluster property which records that a DRBD copy is ahead. */
@@ -112,6 +145,7 @@ function parseAhead(value: string): NewerDataRecord {
 export function parseDrbdCibState(properties: Readonly<Record<string, string>>): DrbdCibState {
   const guards = new Map<string, GuardState>();
   const ahead: NewerDataRecord[] = [];
+  const comparisons: Comparison[] = [];
 
   for (const [name, value] of Object.entries(properties)) {
     if (name.startsWith(GUARD_PREFIX)) {
@@ -121,11 +155,22 @@ export function parseDrbdCibState(properties: Readonly<Record<string, string>>):
       );
     } else if (name.startsWith(AHEAD_PREFIX)) {
       ahead.push(parseAhead(value));
+    } else if (name.startsWith(COMPARISON_PREFIX)) {
+      comparisons.push(parseComparison(value));
     }
   }
 
   const exempt = properties[WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY]?.match(/\S+/g) ?? [];
-  return { siteHelper: properties[FENCE_PEER_HANDLER_PROPERTY], guards, ahead, exempt };
+  return { siteHelper: properties[FENCE_PEER_HANDLER_PROPERTY], guards, ahead, comparisons, exempt };
+}
+
+/**
+ * Whether both nodes have promised to store a newer-data record before they promote `volume` alone. The
+ * promise lasts only until the copies connect, so the caller must also find the seal in a copy's metadata.
+ */
+export function hasSealRecord({ siteHelper, comparisons, exempt }: DrbdCibState, volume: string): boolean {
+  const isSealed = comparisons.some((comparison) => comparison.volume === volume && comparison.isSealed);
+  return isSealed && siteHelper !== undefined && !exempt.includes(volume);
 }
 
 /** Returns the record that `node` has newer data on `volume`. Records with `isGivenUp` are found too. */

@@ -13,6 +13,7 @@ import {
   type DrbdCibState,
   findNewerDataRecord,
   findPeerNewerDataRecord,
+  hasSealRecord,
   type NewerDataRecord,
 } from './newer-data-records.ts';
 
@@ -185,6 +186,21 @@ export function findWriteGuardedVolumes(
   return { kind: 'all', except: exempt, ...(guards.get(me) === 'relaxed' && { isRelaxed: true }) };
 }
 
+/**
+ * The volumes that this node has promised not to promote alone without a newer-data record, by minor. Ganeti
+ * reuses minors, so the entries of removed disks do not pile up.
+ */
+export type SealedVolumes = Readonly<Record<string, string>>;
+
+/**
+ * Returns the promises on which a peer may still rely. A peer that has connected has lost its seal, and the
+ * seal of a volume that prefers availability does not count.
+ */
+export function keepBindingSeals(sealed: SealedVolumes, { devices, records }: DrbdNodeFacts): SealedVolumes {
+  const released = [...devices.filter(isConnected).map(({ volume }) => volume), ...records.exempt];
+  return Object.fromEntries(Object.entries(sealed).filter(([, volume]) => !released.includes(volume)));
+}
+
 /** The fence-peer handler's decision. `refuse` fails a promotion, and `wait` leaves the I/O suspended. */
 export type FencePeerVerdict =
   | { readonly kind: 'allow' }
@@ -195,6 +211,7 @@ export type FencePeerVerdict =
  */
 export interface FencePeerVerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
   readonly guardScope: WriteGuardedVolumes;
+  readonly sealed: SealedVolumes;
   /**
    * Why the local copy could not be recorded as ahead in the CIB, or undefined if the record was committed.
    */
@@ -231,7 +248,7 @@ function mayRecordLater(device: LocalDevice, facts: FencePeerVerdictFacts, isRel
  * `an-outdated-copy-is-not-promoted-whoever-asks`.
  */
 export function decideFencePeerVerdict(device: LocalDevice, facts: FencePeerVerdictFacts): FencePeerVerdict {
-  const { volume, role } = device;
+  const { volume, role, disk } = device;
   const { me, records, guardScope, failure } = facts;
 
   // A primary can wait with its I/O suspended. A promotion is refused instead, because DRBD does not connect
@@ -242,6 +259,12 @@ export function decideFencePeerVerdict(device: LocalDevice, facts: FencePeerVerd
   if (peerRecord !== undefined) {
     return { kind: denial, because: `the copy on ${peerRecord.node} has newer writes`, isOutdated: true };
   }
+
+  // A disk is only `Consistent` until it connects or is promoted, so a seal never suspends a running guest.
+  // Scenario: `a-sealed-copy-is-not-promoted-alone-without-a-record`.
+  const hasPromised = Object.values(facts.sealed).includes(volume) || hasSealRecord(records, volume);
+  const mayPeerBeSealed = hasPromised && disk === 'Consistent';
+  if (mayPeerBeSealed && failure !== undefined) return { kind: denial, because: failure };
 
   const needsRecord =
     guardScope.kind === 'all' &&

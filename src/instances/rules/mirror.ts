@@ -14,6 +14,7 @@ import {
 import {
   type DrbdCibState,
   findNewerDataRecord,
+  hasSealRecord,
   mustRecordUnreplicatedWrites,
   type NewerDataRecord,
 } from '../../drbd/rules/newer-data-records.ts';
@@ -168,6 +169,14 @@ function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
 function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   const { volume, local, records, hasPeerAnswered } = copy;
   const doubtful = { kind: 'doubtful', sinceMs: local.history?.connectedMs } as const;
+
+  // The copies were equal when they were sealed, and have not connected since. The peer would have stored a
+  // newer-data record before using its copy alone, even during a pause or without Pacemaker. Only a
+  // majority is sure to have that record.
+  // Scenario: `a-seal-ends-when-the-disks-are-used-without-pacemaker`.
+  const isSealed = !facts.isActive && local.isSealed === true && hasSealRecord(records, volume);
+  if (isSealed && facts.hasMajority) return GOOD;
+
   if (mayLackUnsentWrites(local, facts.isActive)) return doubtful;
 
   // The primary node may have written alone on the vote of a quorum device, and only that node would know.

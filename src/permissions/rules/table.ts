@@ -251,6 +251,10 @@ const TABLE = {
   },
   'end-second-copy': { does: 'kill one copy of a guest that is running twice', person: [] },
   'choose-copy': { does: 'accept an outdated copy of a disk, or mark a replaced one as outdated', ...REPAIR },
+  'seal-copies': {
+    does: 'mark the equal DRBD copies of a stopped instance as current',
+    automatic: ['observe-only'],
+  },
   'remove-volume': { does: 'remove an old volume', rehearsal: ATTENDED, person: ATTENDED },
   'react-to-fault': { does: 'run the repair command of a node, or begin to empty it', automatic: UNATTENDED },
 

@@ -1,13 +1,9 @@
 // Ganeti deactivates the two ends of a mirror in the order of their creation, so after a move the secondary comes first.
 // With our fencing policy DRBD then marks that copy as outdated, although the guest has stopped.
 
-import assert from 'node:assert/strict';
-import { listInstances } from '../instances.ts';
 import { waitForAheadRecords } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
-import { drbdDrillsOn, type MirrorDrillContext, OLD_COPY_PATTERN, runOnMaster } from './drbd-drills.ts';
-import { bootAndReadmit } from './drill-lab.ts';
-import { waitForStatus } from './guest-drills.ts';
+import { drbdDrillsOn, type MirrorDrillContext, runOnMaster } from './drbd-drills.ts';
 
 const drill = drbdDrillsOn();
 
@@ -46,24 +42,3 @@ drill(
     return {};
   },
 );
-
-drill('a copy that became outdated when its instance was stopped has all writes', async (scene) => {
-  const { lab, client, primary, secondary } = scene;
-  // A new secondary is the second end, and the failover makes it the primary.
-  const third = lab.hosts.find((host) => host !== primary && host !== secondary) ?? '';
-  await runOnMaster(lab, 'gnt-instance', 'replace-disks', '-n', third, 'db');
-  await runOnMaster(lab, ...FAILOVER);
-  await waitUntilMirrored(scene, third);
-  await runOnMaster(lab, ...STOP);
-  await lab.kill(third);
-  await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
-  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY_PATTERN}.*--accept-old-copy`), 180_000);
-  await runOnMaster(lab, 'gnt-ha', 'repair', '--accept-old-copy', 'db');
-  const hasMoved = async () => (await listInstances(lab)).get('db')?.host === primary;
-  await lab.waitFor(`db on ${primary}`, hasMoved, 90_000);
-  await runOnMaster(lab, ...START);
-  await client.waitUntilHeard('db', { on: primary });
-  assert.equal(client.verdictOnCopy(primary, 'db').guests.get('db')?.lost, 0);
-  await bootAndReadmit(lab, third);
-  return { fenced: [third], offlined: [third] };
-});

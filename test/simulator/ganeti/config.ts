@@ -89,6 +89,8 @@ export interface InstanceEntry {
   readonly admin_state: (typeof ADMIN_STATES)[number];
   /** Whether Ganeti regards the disks as active. The simulator keeps the flag accurate only for DRBD. */
   readonly disks_active: boolean;
+  /** The number of changes to the instance. Default: 0. */
+  readonly serial_no?: number;
   /** The instance's `maxmem`, in MiB. */
   readonly memory: number;
   /** The instance's `minmem`, in MiB. Default: `memory`. */
@@ -169,11 +171,12 @@ export function withCluster(
 
 /** Returns the configuration with `entry` in place of the instance of the same name. */
 export function withInstance(config: Configuration, entry: InstanceEntry, nowSeconds: number): Configuration {
+  const serial = (config.instances[entry.name]?.serial_no ?? 0) + 1;
   return {
     ...config,
     serial_no: config.serial_no + 1,
     mtime: nowSeconds,
-    instances: { ...config.instances, [entry.name]: entry },
+    instances: { ...config.instances, [entry.name]: { ...entry, serial_no: serial } },
   };
 }
 

@@ -71,6 +71,7 @@ export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void
   if (found?.isStandAlone === true) configureNetwork(ganeti, on, name, false);
   if (found !== undefined) return;
 
+  on.roleBits.delete(name);
   on.drbd.set(name, {
     role: 'Secondary',
     hasPolicy,
@@ -308,5 +309,7 @@ export function takeDown(ganeti: Ganeti, on: GanetiHost, name: string): boolean 
 
 /** Removes the device and clears its metadata, for volumes that are deleted or created anew. */
 export function wipeDrbdDevice(on: GanetiHost, name: string): void {
-  for (const byInstance of [on.drbd, on.failedDisks, on.outdated, on.peerOutdated]) byInstance.delete(name);
+  for (const byInstance of [on.drbd, on.failedDisks, on.outdated, on.peerOutdated, on.roleBits]) {
+    byInstance.delete(name);
+  }
 }

@@ -165,19 +165,51 @@ function outdate({ world }: Ganeti, on: GanetiHost, name: string): void {
   on.outdated.add(name);
 }
 
-/**
- * Simulates the `drbdmeta` commands `dstate` and `outdate`, and the `set-gi` that declares a copy up to date.
- */
+/** Whether a copy has changes that its peer lacks, which DRBD's bitmap shows. */
+function hasOwnWrites(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
+  const state = on.copies.get(name)?.state;
+  const states =
+    ganeti.mirrors.get(name)?.map((node) => ganeti.findHost(node)?.copies.get(name)?.state) ?? [];
+  return state !== 'behind' && states.some((other) => other !== state);
+}
+
+/** Returns the output of `drbdmeta get-gi`. All copies descend from the same generation. */
+function formatGeneration(ganeti: Ganeti, on: GanetiHost, name: string): string {
+  const none = '0'.repeat(16);
+  const shared = `${'A'.repeat(15)}${Number(on.roleBits.has(name))}`;
+  const hasNewUuid = on.peerOutdated.has(name) || hasOwnWrites(ganeti, on, name);
+  const uuids = hasNewUuid ? ['C'.repeat(16), shared] : [shared, none];
+
+  const disk = readDiskState(on, name);
+  const flags = [disk !== 'Inconsistent', disk === 'Consistent', 0, 0, 0, on.peerOutdated.has(name), 0];
+  return `${[...uuids, none, none, ...flags.map(Number)].join(':')}\n`;
+}
+
+/** Simulates `drbdmeta set-gi`, which keeps the value of each empty field. */
+function setGeneration(on: GanetiHost, name: string, fields: string): void {
+  const [current, , , , , upToDate, , , , peerOutdated] = fields.split(':');
+  if (current?.endsWith('1')) on.roleBits.add(name);
+  if (current?.endsWith('0')) on.roleBits.delete(name);
+  if (upToDate === '1') on.outdated.delete(name);
+  if (peerOutdated === '0') on.peerOutdated.delete(name);
+}
+
+/** Simulates the `drbdmeta` commands that ganeti-ha uses. */
 function runDrbdmeta(
   ganeti: Ganeti,
   on: GanetiHost,
-  [, , , path = '', , command]: readonly string[],
+  [, , , path = '', , command, fields = '']: readonly string[],
 ): CommandOutcome {
   const name = instanceOfDisk(/([^/]*)_meta$/.exec(path)?.[1] ?? '');
   if (!on.copies.has(name)) return exited(20, '', `open(${path}) failed: No such file or directory`);
   if (findMirrorEnd(on, name) !== undefined) return exited(20, '', 'Device is configured!');
 
+  if (command === 'get-gi') return exited(0, formatGeneration(ganeti, on, name));
+  if (command === 'dump-md') {
+    return exited(0, `bm {\n}\n# bits-set ${Number(hasOwnWrites(ganeti, on, name))};\n`);
+  }
+
   if (command === 'outdate') outdate(ganeti, on, name);
-  if (command === 'set-gi') on.outdated.delete(name);
+  if (command === 'set-gi') setGeneration(on, name, fields);
   return exited(0, command === 'dstate' ? `${readDiskState(on, name)}\n` : '');
 }

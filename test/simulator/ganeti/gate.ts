@@ -1,4 +1,5 @@
-// Runs the real instance hook and the real gate before an opcode that may start a guest.
+// Runs the real instance hook and the real gate before an opcode that may start a guest, and the real
+// hook after a shutdown.
 
 import { LAST_MIGRATION_TIMES_DIR } from '../../../src/env/paths.ts';
 import { type OpcodeGateVerdict, runOpcodeSafetyGate } from '../../../src/instances/gate.ts';
@@ -7,6 +8,7 @@ import {
   decideIfOpcodeNeedsSafetyCheck,
   type InstanceHookFacts,
 } from '../../../src/instances/rules/instance-hook.ts';
+import { sealAfterShutdownJob } from '../../../src/instances/seals.ts';
 import type { SimHost } from '../world/world.ts';
 import type { InstanceEntry } from './config.ts';
 import { buildHookVariables, type HookCall } from './hook-variables.ts';
@@ -62,6 +64,27 @@ async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCal
   }
 
   if (answer?.kind === 'refusal') throw new OpcodeError('HooksAbort', answer.text);
+}
+
+/** The time limit that agents/hooks/stop-hook sets on the binary. */
+const STOP_HOOK_MS = 60_000;
+
+/** Runs the post-hook of a shutdown on the master. */
+export async function runStopHook({ ganeti, task, op }: Operation, entry: InstanceEntry): Promise<void> {
+  const { name, primary_node: primary, secondary_node: secondary } = entry;
+  if (secondary === undefined) return;
+
+  let hasEnded = false;
+  ganeti.world.start(task.ganetiHost.host, {
+    vars: buildHookVariables({ op, name, primary, secondary, isUp: false }),
+    timeoutMs: STOP_HOOK_MS,
+    run: async (env) => {
+      await sealAfterShutdownJob(env, name);
+      hasEnded = true;
+    },
+  });
+
+  for (let waitedMs = 0; waitedMs < STOP_HOOK_MS && !hasEnded; waitedMs += POLL_MS) await task.sleep(POLL_MS);
 }
 
 function readFacts(host: SimHost, call: HookCall): InstanceHookFacts {

@@ -163,6 +163,7 @@ function createInstanceEntry(world: World, instance: InitialInstance): InstanceE
     secondary_node: instance.secondary === undefined ? undefined : node(instance.secondary),
     disk_template: instance.template,
     admin_state: instance.admin,
+    serial_no: 0,
     disks_active: instance.admin === 'up',
     memory: instance.memory,
     min_memory: instance.min_memory,

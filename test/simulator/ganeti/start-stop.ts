@@ -3,7 +3,7 @@
 import { type InstanceEntry, withInstance } from './config.ts';
 import { activateDrbd, findMirrorEnd, promote, takeDown } from './drbd-devices.ts';
 import { canAttach, canRun } from './equipment.ts';
-import { passGate } from './gate.ts';
+import { passGate, runStopHook } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
 import {
   callInstanceNode,
@@ -78,6 +78,8 @@ export async function stopInstance(operation: Operation): Promise<null> {
     );
     await shutDownDisks(operation, entry);
   }
+
+  await runStopHook(operation, entry);
   return null;
 }
 

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import {
   EMPTY_DRBD_CIB_STATE,
   FENCE_PEER_HANDLER_PROPERTY,
+  formatComparison,
   formatNewerDataRecord,
   mustRecordUnreplicatedWrites,
   parseDrbdCibState,
@@ -29,6 +30,17 @@ describe('the records in the CIB', () => {
   it('still make the other copy outdated if their state and time cannot be read', () => {
     const { ahead } = parseDrbdCibState({ 'ganeti-ha-drbd-ahead-x': `later soon ${VOLUME} a` });
     assert.deepEqual(ahead, [{ ...aheadOn('a'), sinceMs: 0 }]);
+  });
+
+  it('keep the result of a comparison for each disk', () => {
+    const comparisons = [
+      { volume: VOLUME, serial: '7', isSealed: true },
+      { volume: 'odd+name', serial: '8', isSealed: false },
+    ];
+    assert.deepEqual(
+      parseDrbdCibState(Object.fromEntries(comparisons.map(formatComparison))).comparisons,
+      comparisons,
+    );
   });
 
   it('are not confused with a pause', () =>

@@ -9,6 +9,7 @@ import {
   decideFencePeerVerdict,
   findWriteGuardedVolumes,
   isAwaitingFencePeerVerdict,
+  keepBindingSeals,
   type LocalDevice,
   listNewerDataRecordsToStore,
   listObsoleteNewerDataRecords,
@@ -16,7 +17,15 @@ import {
   listRecordsBlockingPromotion,
   type WriteGuardedVolumes,
 } from '../../../../src/drbd/rules/node.ts';
-import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
+import {
+  aheadOn,
+  armedWith,
+  type DeviceState,
+  deviceOf,
+  SEALED_RECORDS,
+  SINCE_MS,
+  VOLUME,
+} from '../devices.ts';
 
 const EARLIER_MS = SINCE_MS + 1_000;
 const NOW_MS = SINCE_MS + 90_000;
@@ -123,12 +132,50 @@ describe('a device without its peer', () => {
     ],
   ] as const) {
     it(title, () => {
-      const facts = { me: 'a', records: armedWith(...ahead), guardScope, failure };
+      const facts = { me: 'a', records: armedWith(...ahead), guardScope, sealed: {}, failure };
       const verdict = decideFencePeerVerdict(ownDevice(state), facts);
       const isOutdated = expected !== 'allow' && failure === undefined;
       assert.deepEqual([verdict.kind, 'isOutdated' in verdict && verdict.isOutdated], [expected, isOutdated]);
     });
   }
+});
+
+describe('a node without a guard', () => {
+  const sealed = { 0: VOLUME };
+  const unguarded = {
+    me: 'a',
+    records: armedWith(),
+    guardScope: { kind: 'none' },
+    sealed,
+    failure: 'no quorum',
+  } as const;
+
+  for (const [title, disk, given, expected] of [
+    ['does not promote a sealed copy without a record', 'Consistent', {}, 'refuse'],
+    ['obeys a seal that only the CIB has', 'Consistent', { sealed: {}, records: SEALED_RECORDS }, 'refuse'],
+    ['promotes a sealed copy once it has stored a record', 'Consistent', { failure: undefined }, 'allow'],
+    ['ignores the seal of a copy that has been connected since', 'UpToDate', {}, 'allow'],
+    ['ignores the seal of another volume', 'Consistent', { sealed: { 0: 'other' } }, 'allow'],
+  ] as const) {
+    it(title, () =>
+      assert.equal(
+        decideFencePeerVerdict(ownDevice('waiting', { disk }), { ...unguarded, ...given }).kind,
+        expected,
+      ),
+    );
+  }
+
+  it('is bound by a seal until the copies connect', () => {
+    const kept = (['gone', 'waiting', 'secondary'] as const).map((state) =>
+      keepBindingSeals(sealed, factsOf(state, [])),
+    );
+    assert.deepEqual(kept, [sealed, sealed, {}]);
+  });
+
+  it('is not bound by the seal of a volume that prefers availability', () => {
+    const records = { ...SEALED_RECORDS, exempt: [VOLUME] };
+    assert.deepEqual(keepBindingSeals(sealed, { ...factsOf('gone', []), records }), {});
+  });
 });
 
 describe('the guardScope of a node', () => {
@@ -287,6 +334,7 @@ describe('a guarded device whose record cannot be stored', () => {
         me: 'a',
         records,
         guardScope: findWriteGuardedVolumes(records, 'a'),
+        sealed: {},
         failure: 'no quorum',
         ...given,
       };

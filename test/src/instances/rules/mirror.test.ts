@@ -18,7 +18,15 @@ import {
   type MirrorFacts,
   summarizeMirror,
 } from '../../../../src/instances/rules/mirror.ts';
-import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../../drbd/devices.ts';
+import {
+  aheadOn,
+  armedWith,
+  type DeviceState,
+  deviceOf,
+  SEALED_RECORDS,
+  SINCE_MS,
+  VOLUME,
+} from '../../drbd/devices.ts';
 
 /** `silent`: its noded answers, but not about DRBD. */
 type Said = DeviceState | 'no device' | 'silent' | 'dead' | 'no-reply';
@@ -47,10 +55,10 @@ function answerOf(
 }
 
 /** By default both nodes have promised, and nothing is recorded. */
-function factsOf({ a, b, history, storedDisk, unrecordedMs, ...rest }: Given): MirrorFacts {
+function factsOf({ a, b, history, storedDisk, isSealed, unrecordedMs, ...rest }: Given): MirrorFacts {
   const answers = new Map([
     ['a', answerOf(a, { history: undefined, unrecordedSinceMs: unrecordedMs })],
-    ['b', answerOf(b, { history, storedDisk })],
+    ['b', answerOf(b, { history, storedDisk, isSealed })],
   ]);
   const defaults = { primary: 'a', secondary: 'b', volumes: [VOLUME], isActive: true, hasMajority: true };
   return { ...defaults, answers, records: armedWith(), ...rest };
@@ -81,6 +89,41 @@ describe('a copy with several outdated disks', () => {
     assert.deepEqual([since('late', 'early'), since('early', 'late')], [early.sinceMs, early.sinceMs]));
 
   it('gives no time if that of one disk is unknown', () => assert.equal(since('late', VOLUME), undefined));
+});
+
+describe('the sealed copy of a stopped instance, after a reboot and without a guard,', () => {
+  const sealed = {
+    a: 'dead',
+    b: 'no device',
+    isActive: false,
+    isSealed: true,
+    records: SEALED_RECORDS,
+  } as const;
+  const withRecords = (change: Partial<typeof SEALED_RECORDS>): Given => ({
+    ...sealed,
+    records: { ...SEALED_RECORDS, ...change },
+  });
+  const other = { volume: 'other', serial: '7', isSealed: true };
+
+  judgeAll('b', [
+    ['although its peer is dead', sealed, 'good'],
+    ['once DRBD has attached it again', { ...sealed, isSealed: false }, 'doubtful'],
+    ['once Ganeti has activated the disks', { ...sealed, isActive: true }, 'doubtful'],
+    ['without a majority', { ...sealed, ...LOST, hasMajority: false }, 'doubtful'],
+    ['if its peer has stored a record', withRecords({ ahead: [aheadOn('a')] }), 'outdated'],
+    ['without the handler', withRecords({ siteHelper: undefined }), 'doubtful'],
+    ['if it prefers availability', withRecords({ exempt: [VOLUME] }), 'doubtful'],
+    [
+      'if the CIB has only the seal of another disk',
+      withRecords({ comparisons: [other, { ...other, volume: VOLUME, isSealed: false }] }),
+      'doubtful',
+    ],
+    [
+      'if other disks are sealed too',
+      withRecords({ comparisons: [other, { ...other, volume: VOLUME }] }),
+      'good',
+    ],
+  ]);
 });
 
 describe('the copy on the secondary node', () => {
