@@ -149,8 +149,9 @@ async function rerun(savedIn: string): Promise<boolean> {
   );
 
   for (const { cluster, history } of saved) {
-    const { finding } = await replay(cluster, history);
-    if (finding !== undefined) record([finding]);
+    const { finding, exceptions } = await replay(cluster, history);
+    const outcome = [record(finding ? [finding] : []), ...exceptions.map((name) => `exception ${name}`)];
+    console.log(`${cluster.name}, ${formatHistory(history)}: ${outcome.join(', ')}`);
   }
 
   console.log(`${saved.length} histories from ${path} were run again.`);
