@@ -8,6 +8,8 @@ import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { isSilentSinceFencing } from '../nodes/rules/power-on.ts';
+import { adviseOnPermissionRefusal } from '../permissions/rules/context.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { readIncidentTags } from '../state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../state/maintenance-tags.ts';
@@ -22,6 +24,7 @@ import { decideLeaveMaintenance } from './rules/steps.ts';
 import {
   applyChangeThroughLuxid,
   type NodeMaintenanceSession,
+  observeMaintenancePermissions,
   queryNode,
   withMaintenanceLock,
 } from './session.ts';
@@ -95,11 +98,18 @@ async function awaitRejoin(
 /** Switches the node on after the running failovers, which its boot would block, and waits for that boot. */
 async function bootFencedNode(session: NodeMaintenanceSession, pacemakerName: string): Promise<Attempt> {
   const { env, io, node } = session;
-  const recovered = await waitFor(session, async () =>
-    readRepairState(env)?.needs?.isRecovering
-      ? `the failovers have to end before ${node} is switched on`
-      : undefined,
-  );
+  const refusal = findPermissionRefusal(await observeMaintenancePermissions(session), 'power-on');
+  if (refusal !== undefined) {
+    return failure(
+      formatWithRemedy(`${node} was not switched on: ${refusal.text}`, adviseOnPermissionRefusal(refusal)),
+    );
+  }
+
+  const recovered = await waitFor(session, async () => {
+    const repairs = readRepairState(env);
+    const isRecovering = repairs?.open && repairs.needs?.isRecovering;
+    return isRecovering ? `the failovers have to end before ${node} is switched on` : undefined;
+  });
   if (recovered.kind === 'failed') return recovered;
 
   // If the device fails, the node may be booting all the same, so the command goes on to its checks.

@@ -20,10 +20,14 @@ import { queryNodeOffliningJobs } from '../ganeti/jobs.ts';
 import type { LuxiSession } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
+import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import {
   formatOfflineCausePropertyName,
   formatOfflineCauseRecord,
   formatPowerOnPropertyName,
+  isShutdownRecord,
+  type OfflineCauseRecord,
+  SHUTDOWN_RECORD,
 } from '../pacemaker/return-records.ts';
 import { restorePower } from '../permissions/power.ts';
 import { deleteProperty, setProperty } from '../permissions/records.ts';
@@ -51,8 +55,10 @@ const POWER_ON_WAIT_MS = 8_000;
  */
 const RECORD_AFTER_MS = 30 * 60_000;
 
+const SHUTDOWN_SETTLES_MS = 60_000;
+
 /**
- * Switches on the fenced nodes whose return is due. While no return is wanted, no external program is run.
+ * Switches on the fenced nodes whose return is due. In a healthy cluster, no external program is run.
  *
  * @returns Whether the next monitor has to check again.
  */
@@ -65,7 +71,7 @@ export async function switchOnFencedNodes(
   if (!mayAct || chooseResponsibleNode(ssconf, cluster) !== me) return false;
 
   const returns = await observeNodeReturnFacts(env, ssconf, cluster);
-  if (me === ssconf.masterNode) await forgetCausesOfOnlineNodes(request, returns);
+  if (me === ssconf.masterNode) await updateRecordsOfOnlineNodes(request, cluster, returns);
   if (me !== ssconf.masterNode && !returns.needsMaster) return false;
   if (!cluster.states.some((state) => needsAttention(state, request, returns))) return false;
 
@@ -83,10 +89,14 @@ export async function switchOnFencedNodes(
 }
 
 /** Chooses the one host that switches nodes on: the master or, in its absence, the first healthy member. */
-function chooseResponsibleNode({ masterNode }: Ssconf, cluster: ClusterSnapshot): string | undefined {
+function chooseResponsibleNode(
+  { masterNode, offlineNodes }: Ssconf,
+  cluster: ClusterSnapshot,
+): string | undefined {
   if (findNode(cluster, masterNode).state === 'member') return masterNode;
-  return cluster.states.find((state) => isNodeHealthyMember(state) && state.pacemaker?.type === 'member')
-    ?.node;
+
+  const online = cluster.states.filter(({ node }) => !offlineNodes.includes(node));
+  return online.find((state) => isNodeHealthyMember(state) && state.pacemaker?.type === 'member')?.node;
 }
 
 /** Whether the node may have to be switched on, or the cause of its offline flag may have to be recorded. */
@@ -97,7 +107,8 @@ function needsAttention(
 ): boolean {
   const settings = resolveNodePassSettings(ssconf.clusterTags, ssconf.nodeList.length);
   const isOffline = ssconf.offlineNodes.includes(state.node);
-  const isUnrecorded = isOffline && !returns.causes.some(({ node }) => node === state.node);
+  const isUnrecorded =
+    isOffline && !returns.causes.some((record) => record.node === state.node && !isShutdownRecord(record));
 
   if (isReturnWanted(state, { ssconf, settings, returns })) {
     const isStillOff = isSilentSinceFencing(state) && findPowerOnSinceFencing(state) === undefined;
@@ -108,16 +119,45 @@ function needsAttention(
   return isUnrecorded && nowMs - (findLastSuccessMs(state.fencings) ?? nowMs) >= RECORD_AFTER_MS;
 }
 
-async function forgetCausesOfOnlineNodes(
+/**
+ * Records the online nodes that were shut down, and deletes the other records of online nodes. After a cold
+ * start, Pacemaker fences a node that was shut down like one that was lost.
+ * Scenario: `a-node-that-was-shut-down-stays-off-after-a-cold-start`.
+ */
+async function updateRecordsOfOnlineNodes(
   { env, ssconf }: PowerOnRequest,
+  cluster: ClusterSnapshot,
   { causes }: NodeReturnFacts,
 ): Promise<void> {
-  for (const { node } of causes.filter((record) => !ssconf.offlineNodes.includes(record.node))) {
-    warnIfFailed(
-      env,
-      await deleteProperty(env, formatOfflineCausePropertyName(node), PROPERTY_WRITE_TIMEOUT_MS),
-    );
+  const isOnline = ({ node }: { readonly node: string }): boolean => !ssconf.offlineNodes.includes(node);
+
+  for (const record of causes.filter(isOnline)) {
+    const isAbsent =
+      ssconf.nodeList.includes(record.node) && findNode(cluster, record.node).state !== 'member';
+    if (isAbsent && isShutdownRecord(record)) continue;
+
+    const property = formatOfflineCausePropertyName(record.node);
+    warnIfFailed(env, await deleteProperty(env, property, PROPERTY_WRITE_TIMEOUT_MS));
   }
+
+  // The record waits for a stable membership, so that a shutdown of the whole cluster leaves none.
+  for (const { node, state } of cluster.states.filter(isOnline)) {
+    const isNewShutdown = state === 'left' && !causes.some((record) => record.node === node);
+    if (isNewShutdown && !hasRingChangedWithin(env, SHUTDOWN_SETTLES_MS)) {
+      await storeCause(env, { node, ...SHUTDOWN_RECORD });
+    }
+  }
+}
+
+async function storeCause(env: Env, record: OfflineCauseRecord): Promise<void> {
+  const property = formatOfflineCausePropertyName(record.node);
+  const stored = await setProperty(
+    env,
+    property,
+    formatOfflineCauseRecord(record),
+    PROPERTY_WRITE_TIMEOUT_MS,
+  );
+  warnIfFailed(env, stored);
 }
 
 /** Takes a new snapshot of the nodes, with the cause of each offline flag. */
@@ -154,12 +194,7 @@ async function recordMissingCauses(
     const previous = returns.causes.find(({ node }) => node === entry.name);
     const record = determineOfflineCause(entry, findNode(cluster, entry.name), jobs.value, previous);
     causes.push(record);
-
-    const property = formatOfflineCausePropertyName(entry.name);
-    warnIfFailed(
-      env,
-      await setProperty(env, property, formatOfflineCauseRecord(record), PROPERTY_WRITE_TIMEOUT_MS),
-    );
+    await storeCause(env, record);
   }
   return { ...snapshot, returns: { ...returns, causes } };
 }

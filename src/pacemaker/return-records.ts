@@ -33,6 +33,13 @@ export interface OfflineCauseRecord {
   readonly job: number;
 }
 
+/** The record of a node that was shut down, and is still online in Ganeti. No real node has this serial. */
+export const SHUTDOWN_RECORD = { cause: 'down', serial: 0, job: 0 } as const;
+
+export function isShutdownRecord(record: OfflineCauseRecord | undefined): boolean {
+  return record?.serial === SHUTDOWN_RECORD.serial;
+}
+
 /** Returns the name of the cluster property with the record of a node, given by its name in Ganeti. */
 export function formatOfflineCausePropertyName(node: string): string {
   return PREFIX + node;

@@ -12,7 +12,7 @@ import type { LuxidServer } from './luxid-server.ts';
 import { CERTIFICATES, type NodedServer } from './noded-server.ts';
 import { cibNodesXml } from './pacemaker-xml.ts';
 import { until } from './wait-until.ts';
-import { agePast, fence, monitor, offlined, onMaster, watchingMaster } from './watching-master.ts';
+import { agePast, monitor, onMaster, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
 const H3 = 'h3.lab.test';
@@ -24,14 +24,14 @@ const AUTOMATIC = { tags: ['ocf:node-offline:on-return:readmit', 'ocf:node-offli
 async function rejoined(world: World): Promise<{ luxid: LuxidServer; noded: NodedServer }> {
   const luxid = await watchingMaster(world);
   const noded = await world.noded(H3);
+  const cause = `<crm_config><nvpair name="ganeti-ha-offline-${H3}" value="lost 10 1"/></crm_config>`;
   // A command reads there which Ganeti node this host is.
-  const cib = `<cib><configuration>${cibNodesXml(hostname(), world.me)}</configuration></cib>`;
+  const cib = `<cib><configuration>${cause}${cibNodesXml(hostname(), world.me)}</configuration></cib>`;
   world.put('/var/lib/pacemaker/cib/cib.xml', cib);
   Object.assign(luxid.nodes[2] ?? {}, {
     offline: true,
     candidate: false,
     serial: 10,
-    tags: ['ocf:node-offline:offlined:10'],
   });
   luxid.instances.push({ name: 'web', pnode: H3 }, { name: 'db', pnode: 'h2.lab.test' });
   world.put('/var/lib/ganeti/ssconf_offline_nodes', `${H3}\n`);
@@ -100,17 +100,6 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     const run = await monitor(world);
     assert.deepEqual(luxid.jobs, []);
     assert.match(run.reported, /^GNH333 .*db .*gnt-ha repair --stop-copy h3\.lab\.test db/);
-  });
-
-  inWorld('gets its ownership tag from a second job when it is marked offline', AUTOMATIC, async (world) => {
-    const luxid = await watchingMaster(world, [H3]);
-    Object.assign(luxid.nodes[2] ?? {}, { serial: 4 });
-    fence(world, 'h3');
-    await monitor(world);
-    assert.deepEqual(offlined(luxid), [H3]);
-    const [mark] = luxid.jobs[1]?.ops ?? [];
-    assert.deepEqual(mark?.tags, ['ocf:node-offline:offlined:7']);
-    assert.deepEqual(mark?.depends, [[1, ['success']]]);
   });
 });
 

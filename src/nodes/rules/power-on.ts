@@ -124,7 +124,8 @@ function findReasonToStayOff(state: ClusterNode, snapshot: NodesSnapshot): strin
   const claim = findAdministratorClaim(state, snapshot);
   if (claim !== undefined) return claim.why;
 
-  const causes = [determineOutageCause(state.fencings), entry && findOfflineCause(entry, snapshot)];
+  const record = snapshot.returns?.causes.findLast(({ node }) => node === state.node);
+  const causes = [determineOutageCause(state.fencings), record?.cause];
   const isResting = isInMaintenance(entry?.tags) || state.pacemaker?.maintenance || state.pacemaker?.standby;
   if (causes.includes('down') || isResting) return 'it may be off on purpose';
 

@@ -10,7 +10,11 @@ import {
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { isOcfAgentJobSource, type ReceivedOfflineJob } from '../../ganeti/jobs.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
-import type { OfflineCause, OfflineCauseRecord } from '../../pacemaker/return-records.ts';
+import {
+  isShutdownRecord,
+  type OfflineCause,
+  type OfflineCauseRecord,
+} from '../../pacemaker/return-records.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 
 /** The minimum time between two automatic returns. A node that fails twice a day needs an administrator. */
@@ -81,6 +85,7 @@ export function determineOfflineCause(
 
   const isChangedLater = changedMs > (job.endedMs ?? job.receivedMs) + MAX_FENCING_TO_OFFLINE_MS;
   if (isChangedLater || previous?.job === job.id) return { ...record, cause: 'changed-since' };
+  if (isShutdownRecord(previous)) return { ...record, cause: 'down' };
 
   // Later fencings say nothing about the cause. After a cold start, Pacemaker fences every absent node.
   const earlier = fencings.filter(({ completedMs = 0 }) => completedMs <= job.receivedMs + MAX_CLOCK_SKEW_MS);
