@@ -26,7 +26,13 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   for (const instance of created.filter(hasData)) {
     await writeToDisk(lab, instance.host, instance.name, dataOf(instance.name));
   }
-  await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`, 'ocf:repair:mirror-wait:0']);
+  await lab.exec(master, [
+    'gnt-cluster',
+    'add-tags',
+    `${PREFIX}failover`,
+    'ocf:repair:mirror-wait:0',
+    'ocf:node-offline:on-return:offline',
+  ]);
   const before = await listInstances(lab);
 
   const killed = Date.now() / 1000;
