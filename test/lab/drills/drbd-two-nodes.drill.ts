@@ -95,6 +95,7 @@ async function pullPlugWithDevice(scene: MirrorScene): Promise<void> {
   assert.match(await runSetupWithOptions(lab, '--set corosync.qdevice=h3.lab.test'), /^Done/m);
   await waitForLeases(lab);
 
+  assert.deepEqual(await qemuStates(lab, 'web'), { h2: 'running' });
   await pullPlug(lab, 'h2');
   await waitUntilWritesAlone(scene, TIMEOUT_MS);
   assert.match(await lab.crmMon('h1'), /unclean="true"/);
@@ -108,7 +109,8 @@ async function passVoteOn(scene: MirrorScene): Promise<void> {
   await lab.cut('h2');
   await waitUntilWritesAlone(scene, TIMEOUT_MS);
 
-  await pullPlug(lab, 'h1');
+  await lab.setBmcState({ dead: NODES });
+  await lab.kill('h1');
   await lab.heal('h2');
   const recover = () =>
     lab.exec('h2', 'gnt-ha recover --yes h1 2>&1 | grep "db.* needs your decision"', {
