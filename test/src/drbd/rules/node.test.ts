@@ -2,7 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type NewerDataRecord, parseDrbdCibState } from '../../../../src/drbd/rules/newer-data-records.ts';
+import {
+  mustRecordUnreplicatedWrites,
+  type NewerDataRecord,
+  parseDrbdCibState,
+} from '../../../../src/drbd/rules/newer-data-records.ts';
 import {
   computePendingNewerDataRecords,
   type DrbdNodeFacts,
@@ -341,4 +345,15 @@ describe('a guarded device whose record cannot be stored', () => {
       assert.equal(decideFencePeerVerdict(ownDevice('suspended', device), facts).kind, kind);
     });
   }
+});
+
+it('a guard in an unknown state is being released, and proves nothing even if its node answers', () => {
+  const records = parseDrbdCibState({
+    'ganeti-ha-drbd-handler': '/bin/true',
+    'ganeti-ha-drbd-guard-a': 'new',
+  });
+  assert.deepEqual(
+    [records.guards.get('a'), mustRecordUnreplicatedWrites(records, VOLUME, 'a', true)],
+    ['releasing', false],
+  );
 });
