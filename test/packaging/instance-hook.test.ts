@@ -5,9 +5,11 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   GANETI_DATA_DIR,
   HOST_SHUTTING_DOWN_FILE,
+  HUNG_GATE_MARKER_FILE,
   INSTANCES_NEEDING_START_CHECK_FILE,
   LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
@@ -316,7 +318,7 @@ describe('the hook', () => {
   });
 
   it('needs no answer for a job without a condition, or for our start of an instance that is up', () => {
-    script(BINARY, 'kill -KILL $$');
+    script(BINARY, 'kill -TERM $$');
     const migration = { ...MIGRATE, other: OUR_START.op };
     for (const given of [
       { ...START, isUp: false },
@@ -327,6 +329,46 @@ describe('the hook', () => {
     ]) {
       assert.equal(runScript(prepare(given)), 0, given.opcode);
     }
+  });
+
+  it("needs no answer for somebody else's opcode while one of ours waits, is done or was killed", () => {
+    script(BINARY, 'exit 1');
+    for (const { opcode, op } of [OUR_START, OUR_FAILOVER, OUR_MOVE]) {
+      for (const files of [
+        toJobFiles(112, op, 'waiting'),
+        toJobFiles(112, op, 'success'),
+        toJobFiles(112, op, 'running', 4_194_305),
+        toJobFiles(112, forge('only-if:unmoved', opcode)),
+      ]) {
+        assert.equal(runScript(prepare({ opcode, isUp: false, files })), 0, JSON.stringify(files));
+      }
+    }
+    assert.equal(runScript(prepare({ ...FAILOVER, op: { reason: toRapiReason('only-if:unmoved') } })), 0);
+  });
+
+  it('stops a failover without an answer if a job with a condition cannot be parsed', () => {
+    script(BINARY, 'exit 1');
+    const files = { [`${GANETI_DATA_DIR}/queue/job-111`]: '["web", "only-if:unmoved"' };
+    assert.equal(runScript(prepare({ ...FAILOVER, files })), 1);
+  });
+
+  it('skips the check only while the binary itself is known to hang', { timeout: 60_000 }, async (t) => {
+    // The exit code 137 stands for a timeout.
+    const call = prepare(START);
+    const refusesSlowly = '[ "$1" = ganeti-hook ] && exit 65; exit 137';
+    script(BINARY, refusesSlowly);
+    assert.equal(runScript(call), 1);
+
+    script(BINARY, 'exit 137');
+    assert.equal(runScript(call), 0);
+    while (!existsSync(root + HUNG_GATE_MARKER_FILE)) await sleep(20, undefined, { signal: t.signal });
+
+    script(BINARY, 'exit 65');
+    assert.equal(runScript(call), 1);
+    assert.equal(existsSync(root + HUNG_GATE_MARKER_FILE), false);
+
+    script(BINARY, refusesSlowly);
+    assert.equal(runScript(prepare({ ...START, files: { [HUNG_GATE_MARKER_FILE]: '' } })), 0);
   });
 
   it('calls the binary on a node without jobs only while that node goes down', () => {
