@@ -22,8 +22,13 @@ export async function main(args: readonly string[]): Promise<void> {
   process.stdout.on('error', () => process.exit(EXIT_BROKEN_PIPE));
 
   const version = `${project.version}\nNode.js ${process.versions.node}, OpenSSL ${process.versions.openssl}`;
-  const caller = { version, confirm, interrupted: waitForInterrupt, terminal: readTerminalSize };
-  const result = await runCommandLine(createRealEnv(process.env, log), args, write, caller);
+
+  // Below a test root, all files belong to the caller.
+  const env = createRealEnv(process.env, log);
+  const lacksRoot = env.host.uid !== 0 && !env.vars.GANETI_HA_ROOT;
+
+  const caller = { version, lacksRoot, confirm, interrupted: waitForInterrupt, terminal: readTerminalSize };
+  const result = await runCommandLine(env, args, write, caller);
   process.exitCode = result.code;
 }
 

@@ -43,6 +43,8 @@ interface Caller extends Pick<CommandIo, 'confirm' | 'interrupted'> {
   terminal(): Terminal | undefined;
   /** The version of this program, for `--version`. A second line names the bundled runtime. */
   readonly version: string;
+  /** Whether the user lacks the privileges to read the state of the cluster. */
+  readonly lacksRoot?: boolean;
 }
 
 const NO_TERMINAL: Caller = {
@@ -67,7 +69,7 @@ export async function runCommandLine(
   env: Env,
   args: readonly string[],
   live?: (stream: 'stdout' | 'stderr', text: string) => void,
-  { version, terminal, ...user }: Caller = NO_TERMINAL,
+  { version, terminal, lacksRoot = false, ...user }: Caller = NO_TERMINAL,
 ): Promise<CommandLineResult> {
   const out = { stdout: '', stderr: '' };
   const write = (stream: 'stdout' | 'stderr', text: string): void => {
@@ -92,7 +94,7 @@ export async function runCommandLine(
     ...env,
     log: (level: LogLevel, text: string) => env.log(level, replaceControlCharacters(text)),
   };
-  const code = await runSubcommand(safeEnv, args, version, io);
+  const code = await runSubcommand(safeEnv, args, { version, lacksRoot }, io);
   return { code, ...out };
 }
 
@@ -117,7 +119,7 @@ function describeProgram(version: string, io: CommandIo): Command {
 async function runSubcommand(
   env: Env,
   args: readonly string[],
-  version: string,
+  { version, lacksRoot }: Pick<Caller, 'version' | 'lacksRoot'>,
   io: CommandIo,
 ): Promise<number> {
   const program = describeProgram(version, io);
@@ -139,7 +141,8 @@ async function runSubcommand(
 
     for (const child of subcommand.subcommands ?? []) add(command, child);
     command.action(async () => {
-      code = await runParsedCommand(env, subcommand, command, io);
+      const isRefused = lacksRoot && subcommand.worksWithoutRoot?.(command) !== true;
+      code = isRefused ? askForRoot(subcommand, io) : await runParsedCommand(env, subcommand, command, io);
     });
     to.addCommand(command);
   };
@@ -152,6 +155,15 @@ async function runSubcommand(
     code = error.exitCode === 0 ? 0 : usageCode;
   }
   return code;
+}
+
+/** Refuses a subcommand, which would otherwise report each file that it may not read as a fault of the cluster. */
+function askForRoot({ usageCode }: Subcommand, io: CommandIo): number {
+  const text = 'Run this command as root. Nothing was done.';
+  if (usageCode === undefined) return printErrorAndReturnExitCode(io, text);
+
+  io.print(`UNKNOWN: ${text}\n`);
+  return usageCode;
 }
 
 /** Runs a subcommand whose arguments have been parsed, prints its failure, and returns its exit code. */

@@ -65,8 +65,6 @@ async function recover(
   options: RecoverFlags,
   io: CommandIo,
 ): Promise<number | Attempt> {
-  if (env.host.uid !== 0) return failure(`Run this as root. ${NOTHING_CHANGED_MESSAGE}`);
-
   const result = await observeStatus(env);
   if (result.kind !== 'ok') return failure(`${result.text}\n${NOTHING_CHANGED_MESSAGE}`);
   const status = result.value;

@@ -65,6 +65,8 @@ export interface ResourcePlacement {
   readonly bans: readonly ResourceBan[];
   /** Ids of the fence devices that are disabled, or that Pacemaker has given up after their failures. */
   readonly brokenDevices: readonly string[];
+  /** The failed stops of all resources, including those of the site. Pacemaker normally fences their nodes. */
+  readonly failedStops?: readonly { readonly resource: string; readonly node: string }[];
 }
 
 /** The current state of a Pacemaker resource, or clone instance, that uses one of our resource agents. */
@@ -140,7 +142,15 @@ export async function queryResourcePlacement(
     .filter(([id, state]) => state === 'disabled' || (state !== 'started' && hasFailed(id)))
     .map(([id]) => id);
 
-  return { instances: readInstances(resources), bans: [...bans, ...failed], brokenDevices };
+  const failedStops = failures
+    .filter(({ attributes }) => attributes.task === 'stop')
+    .map(({ attributes: { op_key: key = '', node = '' } }) => ({
+      resource: key.replace(/_stop_0$/, ''),
+      node,
+    }));
+
+  const placement = { instances: readInstances(resources), bans: [...bans, ...failed], brokenDevices };
+  return failedStops.length === 0 ? placement : { ...placement, failedStops };
 }
 
 export type FenceDeviceState = 'started' | 'stopped' | 'failed' | 'disabled';

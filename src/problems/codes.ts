@@ -94,6 +94,7 @@ export const Reason = {
   nodeShunned: 'GNH387',
   shunningIncomplete: 'GNH388',
   fenceDeviceWrong: 'GNH389',
+  fencingPending: 'GNH390',
 
   repairsUnknown: 'GNH400',
   repairFailed: 'GNH401',

@@ -132,9 +132,8 @@ const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
 };
 
 function toProblem({ id, text, remedy, isDue }: CheckResult): LastClusterCheckResult['problems'][number] {
-  const message = isDue
-    ? `The setup is incomplete: ${text}.`
-    : `The next failure would not be handled: ${text}.`;
+  const dueText = id === 'certificates' ? 'Failovers will soon fail' : 'The setup is incomplete';
+  const message = isDue ? `${dueText}: ${text}.` : `The next failure would not be handled: ${text}.`;
 
   return {
     code: Reason.nextFailureNotHandled,

@@ -36,7 +36,7 @@ export interface Finding {
    */
   readonly isDistrust?: true;
   /**
-   * Whether this warning means that the setup is incomplete, as when `gnt-ha setup` must be run again. Unlike
+   * Whether this warning needs action soon, as when `gnt-ha setup` must be run again. Unlike
    * other warnings, such a warning also appears in the cluster's health status.
    */
   readonly isDue?: true;

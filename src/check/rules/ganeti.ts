@@ -168,28 +168,43 @@ const DAY_MS = 86_400_000;
 
 /** The days before a certificate's expiry at which the check starts to warn, as in `gnt-cluster verify`. */
 const WARN_DAYS = 30;
-const FAIL_DAYS = 7;
+const URGENT_DAYS = 7;
 
 function assessExpiry(file: string, endsMs: number | undefined, nowMs: number): Finding | undefined {
   if (endsMs === undefined) return unknown(`${file} cannot be read`, advise('Run gnt-ha as root'));
 
   const days = Math.floor((endsMs - nowMs) / DAY_MS);
   const text = days < 0 ? `${file} has expired` : `${file} expires in ${formatCount(days, 'day')}`;
-  const remedy = file.endsWith('rapi.pem') ? RENEW.rapi : RENEW.cluster;
+  if (days >= WARN_DAYS) return undefined;
 
-  if (days < FAIL_DAYS) return critical(text, remedy);
-  return days < WARN_DAYS ? warning(text, remedy) : undefined;
+  // No failover uses RAPI, and its daemon also starts with an expired certificate.
+  if (file.endsWith('rapi.pem')) return warning(text, RENEW.rapi);
+  if (days < 0) return critical(text, RENEW.cluster);
+
+  const finding = warning(text, RENEW.cluster);
+  return days < URGENT_DAYS ? { ...finding, isDue: true } : finding;
+}
+
+/** Rates Ganeti's verdict on a client certificate. Ganeti reports an error a week before the expiry (utils/x509.py). */
+function assessClientCertificate(level: 'warning' | 'error', text: string): Finding {
+  const finding = warning(text, RENEW.nodes);
+  if (level === 'warning') return finding;
+
+  const isStillValid = text.includes('Certificate expires in');
+  return isStillValid ? { ...finding, isDue: true } : critical(text, RENEW.nodes);
 }
 
 function assessCertificates({ certificates, master, snapshot: { nowMs } }: CheckFacts): Finding {
   const { known, unresponsive } = splitNodesByResponsiveness(master?.nodes);
   const shared = certificates.map(({ file, endsMs }) => assessExpiry(file, endsMs, nowMs));
-  const ofNodes = known.map(({ node, certificate }) => {
-    const assess = certificate?.level === 'error' ? critical : warning;
-    return certificate && assess(`${node}: ${certificate.text}`, RENEW.nodes);
-  });
+  const ofNodes = known.map(
+    ({ node, certificate }) =>
+      certificate && assessClientCertificate(certificate.level, `${node}: ${certificate.text}`),
+  );
 
-  const problem = mergeWorstFindings([...shared, ...ofNodes, unresponsive]);
+  // The merged finding takes its remedy and its urgency from the first one.
+  const findings = [...shared, ...ofNodes, unresponsive];
+  const problem = mergeWorstFindings([...findings.filter((finding) => finding?.isDue), ...findings]);
   return problem ?? ok(`no certificate expires in the next ${WARN_DAYS} days`);
 }
 

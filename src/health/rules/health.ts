@@ -45,6 +45,7 @@ import {
   isInstanceDown,
   type LastClusterCheckResult,
 } from './instances.ts';
+import { listPendingFencings } from './pending-fencings.ts';
 import {
   type AgentProblemReportFacts,
   dropRedundantProblems,
@@ -239,6 +240,9 @@ function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
     ...listIgnoredTags(snapshot.ssconf.clusterTags, snapshot.ssconf.nodeList.length),
     ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
   ];
+
+  // A pending fencing follows the threats to the data, because it may explain the other problems.
+  all.splice(secondCopies.length + forks.length, 0, ...listPendingFencings(snapshot, facts.placement, all));
 
   const causes = all
     .filter((problem) => !isSymptomOfFork(problem, forks))

@@ -243,4 +243,5 @@ export const NODE_REASON_CODE_DEFINITIONS = {
     origin: 'view',
     is: ['fails-check'],
   },
+  [Reason.fencingPending]: { severity: 'warning', title: 'a node is about to be fenced', origin: 'view' },
 } satisfies Record<string, ReasonCodeDefinition>;

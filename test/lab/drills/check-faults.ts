@@ -268,7 +268,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     id: 'certificates',
-    status: 'critical',
+    status: 'warning',
     inject: replaceCertificate(5),
     undo: `cp -p /root/rapi.pem ${RAPI}`,
   },

@@ -26,6 +26,36 @@ test('status --output json prints JSON also if the health is unknown', async () 
   assert.equal(JSON.parse(answer.stdout).health, 'unknown');
 });
 
+function runWithoutRoot(...args: readonly string[]) {
+  return runCommandLine(machine.env, args, undefined, {
+    lacksRoot: true,
+    version: '',
+    terminal: () => undefined,
+    confirm: async () => false,
+    interrupted: async () => {},
+  });
+}
+
+test('without root each command only asks for root, and a monitoring system gets UNKNOWN', async () => {
+  const text = 'Run this command as root. Nothing was done.\n';
+  for (const name of ['check', 'status']) {
+    assert.deepEqual(await runWithoutRoot(name), { code: 3, stdout: `UNKNOWN: ${text}`, stderr: '' });
+  }
+  for (const args of [['setup'], ['repair'], ['recover', 'h2'], ['why', 'h2']]) {
+    assert.deepEqual(await runWithoutRoot(...args), { code: 1, stdout: '', stderr: text });
+  }
+});
+
+test('the help, a reason code and a saved bug report need no root', async () => {
+  for (const args of [
+    ['check', '--help'],
+    ['why', 'GNH330'],
+    ['why', '--from', '/none', 'h2'],
+  ]) {
+    assert.doesNotMatch(JSON.stringify(await runWithoutRoot(...args)), /Run this command as root/);
+  }
+});
+
 const COMMANDS = SUBCOMMANDS.flatMap((parent) => {
   const name = parent.describe().name();
   const below = (parent.subcommands ?? []).map((child) => ({

@@ -73,7 +73,6 @@ function withPacemaker(changes: SnapshotChanges): NodesSnapshot {
   const fenceEvents = [
     { ...fencing, status: 'success', completedMs: SNAPSHOT_MS - 90_000 },
     { ...fencing, status: 'failed', completedMs: SNAPSHOT_MS - 60_000 },
-    { ...fencing, status: 'pending' },
   ] as const;
   return {
     ...snapshot,

@@ -270,8 +270,8 @@ const pacemaker = (changes: Partial<State>): Changes => ({ snapshot: withState(c
 const nodeAgent = (changes: Partial<AgentSetup>) =>
   setup({ agents: AGENTS.with(0, agent('ganeti-node', changes)) });
 const onB = (report: Parameters<typeof reports>[0]) => master({ nodes: reports(report) });
-const certificate = (days: number) => ({
-  certificates: [{ file: 'server.pem', endsMs: NOW + days * DAY_MS }],
+const certificate = (days: number, file = 'server.pem') => ({
+  certificates: [{ file, endsMs: NOW + days * DAY_MS }],
 });
 
 function fencings(...results: readonly ('success' | 'failed')[]): Changes {
@@ -664,7 +664,9 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'critical', 'versions'],
   ['no ganeti-ha on b', onB({ programSize: 'missing' }), 'critical', 'versions'],
   ['a certificate for 29 days', certificate(29.5), 'warning', 'certificates'],
-  ['a certificate for 6 days', certificate(6.5), 'critical', 'certificates'],
+  ['a certificate for 6 days', certificate(6.5), 'warning', 'certificates'],
+  ['an expired certificate', certificate(-1), 'critical', 'certificates'],
+  ['an expired certificate of RAPI', certificate(-1, 'rapi.pem'), 'warning', 'certificates'],
   ['no answer of luxid', master({ maxRunningJobs: NO_REPLY }), 'unknown', 'job-queue'],
   ['a configuration of Ganeti that cannot be read', master({ drbd: undefined }), 'unknown', 'drbd'],
 ];
@@ -676,6 +678,22 @@ function verdictOf(facts: CheckFacts): ReturnType<typeof summarizeCheckForHealth
 function recoveryWith(changes: Partial<MasterOnlyFacts>, failure: CheckFacts['schedules'][number]) {
   return predictRecovery({ ...HEALTHY, master: { ...MASTER, ...changes } }, failure);
 }
+
+it('only a certificate that already breaks a failover ends the protection, and the status warns a week earlier', () => {
+  const client = (text: string) => onB({ certificate: { level: 'error', text } });
+  const cases = [
+    [certificate(-1, 'rapi.pem'), 'protected', 0],
+    [certificate(6.5), 'protected', 1],
+    [certificate(-1), 'check-fails', 1],
+    [{ ...certificate(-1, 'rapi.pem'), ...client('Certificate expires in about 3 days') }, 'protected', 1],
+    [client('Certificate is expired'), 'check-fails', 1],
+  ] as const;
+
+  for (const [changes, protection, problems] of cases) {
+    assert.equal(protectionWith(changes), protection);
+    assert.equal(verdictOf({ ...HEALTHY, ...changes }).problems.length, problems);
+  }
+});
 
 function protectionWith(changes: Changes): string | undefined {
   return verdictOf({ ...HEALTHY, ...changes }).protections[0]?.[1];
