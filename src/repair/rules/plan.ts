@@ -60,14 +60,14 @@ function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes'
  * Finds room for all repairs. A retry that finds no target falls back to a start or a wait. That changes what
  * it reserves, so the placement is then repeated.
  */
-function placeRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly DecidedCase[] {
+function placeRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly InstanceRepairDecision[] {
   let current = cases;
 
   for (;;) {
     const placements = placeInstances(toPlacementFacts(facts), listRequests(current, facts));
     const fallbacks = listRetryFallbacks(current, placements);
     if (fallbacks.size === 0) {
-      return current.map((entry) => ({ ...entry, decided: applyPlacement(entry, placements, facts) }));
+      return current.map((entry) => applyPlacement(entry, placements, facts));
     }
 
     current = current.map((entry) => ({ ...entry, decided: fallbacks.get(entry) ?? entry.decided }));
@@ -104,10 +104,12 @@ function scheduleRepairs(
   cases: readonly DecidedCase[],
   facts: RepairFacts,
 ): readonly InstanceRepairDecision[] {
+  const decisions = placeRepairs(cases, facts);
   const running = countRunning(cases, facts);
   const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
 
-  return placeRepairs(cases, facts).map(({ instance, decided: placed }, index) => {
+  return cases.map(({ instance, decided }, index) => {
+    const placed = decisions[index] ?? decided;
     const { action, state } = placed;
     if (action.kind !== 'repair') return placed;
 
@@ -122,7 +124,7 @@ function scheduleRepairs(
     if (limitWait !== undefined) {
       return createWaitDecision(state, {
         ...limitWait,
-        because: `${cases[index]?.decided.because}; it waits: ${limitWait.because}`,
+        because: `${decided.because}; it waits: ${limitWait.because}`,
       });
     }
 

@@ -27,7 +27,8 @@ export interface DecidedCase extends RankedCase {
  * @param cases The decided instances, the most important first.
  */
 export function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
-  const claims = cases.map((instanceCase) => ({
+  const unhealthy = cases.filter(({ diagnosis }) => diagnosis.kind !== 'healthy');
+  const claims = unhealthy.map((instanceCase) => ({
     request: toRequest(instanceCase, facts),
     urgency: rateUrgency(instanceCase),
     priority: instanceCase.importance.priority,
