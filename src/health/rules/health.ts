@@ -6,6 +6,7 @@ import {
   isSymptomOfFork,
   listConfigForkProblems,
 } from '../../cluster/rules/config-forks.ts';
+import { hasLostPrimaryNetwork } from '../../cluster/rules/host-fault-attributes.ts';
 import { findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
 import { describeDrainedQueue, findFencingModeMismatch } from '../../cluster/rules/protection.ts';
 import { listIgnoredTags } from '../../cluster/rules/setting-tags.ts';
@@ -156,9 +157,15 @@ export function assessHealth(facts: HealthAssessmentFacts): ClusterHealth {
   const current = listProblems(facts);
   const instances =
     instanceList && addFailoverProtectionStatus(instanceList, checked, fingerprintCluster(facts, current));
+
+  // A check on a master without its primary network blames the nodes that it cannot reach.
+  const isMasterCutOff = hasLostPrimaryNetwork(
+    findNode(snapshot.cluster, snapshot.ssconf.masterNode).pacemaker,
+  );
+  const ofCheck = isMasterCutOff ? [] : (checked?.problems ?? []);
   const problems =
     caller === undefined
-      ? [...current, ...(checked?.problems ?? [])]
+      ? [...current, ...ofCheck]
       : current.filter((problem) => isBlocking(problem, caller));
 
   const isCritical = problems.some(createReasonCodeFilter('critical'));

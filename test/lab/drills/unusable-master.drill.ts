@@ -58,19 +58,23 @@ drill(
   },
 );
 
-drill('a refused start is retried when ConfD answers again', {}, async ({ lab, master, second, third }) => {
-  for (const host of [second, third]) await lab.exec(host, `${DAEMON_UTIL} stop ganeti-confd`);
-  await lab.kill(master);
-  await waitForOutput(lab, second, 'crm_mon -1f', /(ganeti-master:.*fail-count=(1000000|INFINITY).*){2}/s);
+drill(
+  'a refused start is retried when ConfD answers again',
+  { shop: 'master' },
+  async ({ lab, master, second, third }) => {
+    for (const host of [second, third]) await lab.exec(host, `${DAEMON_UTIL} stop ganeti-confd`);
+    await lab.kill(master);
+    await waitForOutput(lab, second, 'crm_mon -1f', /(ganeti-master:.*fail-count=(1000000|INFINITY).*){2}/s);
 
-  await lab.exec(third, `${DAEMON_UTIL} start ganeti-confd`);
-  await waitForOutput(lab, second, 'crm_mon -1f', new RegExp(`ganeti-master\\s.*Started ${second}`));
-  await lab.exec(second, `${DAEMON_UTIL} start ganeti-confd`);
-  await waitForOutput(lab, second, 'gnt-ha status', new RegExp(`GNH376 ${master}`));
+    await lab.exec(third, `${DAEMON_UTIL} start ganeti-confd`);
+    await waitForOutput(lab, second, 'crm_mon -1f', new RegExp(`ganeti-master\\s.*Started ${second}`));
+    await lab.exec(second, `${DAEMON_UTIL} start ganeti-confd`);
+    await waitForOutput(lab, second, 'gnt-ha status', new RegExp(`GNH376 ${master}`));
 
-  const refusal = { resource: 'ganeti-master', action: 'start', reason: 'GNH104' } as const;
-  return { fenced: [master], offlined: [master], offlineNow: [master], failures: [refusal] };
-});
+    const refusal = { resource: 'ganeti-master', action: 'start', reason: 'GNH104' } as const;
+    return { fenced: [master], offlined: [master], offlineNow: [master], failures: [refusal] };
+  },
+);
 
 async function waitForOutput(lab: Lab, host: string, command: string, wanted: RegExp): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
