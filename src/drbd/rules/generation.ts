@@ -17,6 +17,7 @@ export interface Generation {
  *
  * DRBD sets this bit only on a primary, and ignores it when it compares UUIDs. The kernel clears it whenever
  * it attaches the copy as a secondary (Linux, drbd_adm_attach), so nobody can use a copy and keep its seal.
+ * A primary that is deactivated without its peer can keep the bit, but that copy also claims newer data.
  */
 const ROLE_BIT = 1n;
 
@@ -53,9 +54,33 @@ export function parseGeneration(text: string): Generation | undefined {
   };
 }
 
-/** Whether the output of `drbdmeta dump-md` shows that no block was written without the peer. */
+/** Each bit of DRBD's bitmap stands for 4 KiB. */
+const SECTORS_PER_BIT = 8;
+
+const BITS_PER_WORD = 64;
+
+const DUMP = /^la-size-sect ([1-9]\d*);$.*^bm \{$(.*)^\}$/ms;
+
+const RUN_OF_WORDS = /(?:(\d+) times )?(0x[\dA-F]{16});/g;
+
+/**
+ * Whether the output of `drbdmeta dump-md` shows that no block was written without the peer.
+ *
+ * The dump's own count, `bits-set`, is of no use. It includes the rest of the bitmap's last page, which holds
+ * random data (observed with DRBD 8.4.11).
+ */
 export function isBitmapEmpty(dump: string): boolean {
-  return dump.includes('\n# bits-set 0;');
+  const [, sectors, bitmap = ''] = DUMP.exec(dump) ?? [];
+  let bitsLeft = Math.ceil(Number(sectors) / SECTORS_PER_BIT);
+
+  for (const [, count = '1', word = ''] of bitmap.matchAll(RUN_OF_WORDS)) {
+    const bitsOfDisk = BigInt.asUintN(Math.min(bitsLeft, BITS_PER_WORD), BigInt(word));
+    if (bitsOfDisk !== 0n) return false;
+
+    bitsLeft -= Number(count) * BITS_PER_WORD;
+    if (bitsLeft <= 0) return true;
+  }
+  return false;
 }
 
 /** Returns the argument of `drbdmeta set-gi` that gives a copy the generation `uuid`, with neither end outdated. */

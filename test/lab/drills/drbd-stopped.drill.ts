@@ -26,7 +26,7 @@ const START = ['gnt-instance', 'start', 'db'];
 
 const READ_METADATA = `volume=$(lvs --noheadings -o lv_path | grep _meta)
   drbdmeta --force 99 v08 $volume flex-external get-gi
-  drbdmeta --force 99 v08 $volume flex-external dump-md | grep bits-set`;
+  drbdmeta --force 99 v08 $volume flex-external dump-md | sed -n '/^bm /,$p'`;
 
 /** Returns the nodes of db whose metadata have the seal, and prints these metadata. */
 async function listSealedHosts({ lab, t, primary, secondary }: MirrorDrillContext): Promise<string[]> {
@@ -72,7 +72,7 @@ drill('a stopped instance that was moved starts while its old node is off', asyn
   await assertStartsOn(scene, primary);
 
   await bootAndReadmit(lab, secondary);
-  return {};
+  return { offlinedByHand: [secondary] };
 });
 
 drill('a copy that fell behind before its instance was stopped is still refused', async (scene) => {

@@ -206,7 +206,10 @@ function runDrbdmeta(
 
   if (command === 'get-gi') return exited(0, formatGeneration(ganeti, on, name));
   if (command === 'dump-md') {
-    return exited(0, `bm {\n}\n# bits-set ${Number(hasOwnWrites(ganeti, on, name))};\n`);
+    return exited(
+      0,
+      `la-size-sect 8;\nbm {\n0x800000000000000${Number(hasOwnWrites(ganeti, on, name))};\n}\n`,
+    );
   }
 
   if (command === 'outdate') outdate(ganeti, on, name);

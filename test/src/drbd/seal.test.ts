@@ -46,7 +46,7 @@ class StoppedHost extends DrbdHost {
   }
 
   private runDrbdmeta([command, given = '']: readonly string[]): string {
-    if (command === 'dump-md') return `}\n# bits-set ${this.changedBlocks};\n`;
+    if (command === 'dump-md') return `la-size-sect 8;\nbm {\n0x000000000000000${this.changedBlocks};\n}\n`;
 
     if (this.isMetadataWritable) {
       this.fields = this.fields.map((old, index) => given.split(':')[index] || old);

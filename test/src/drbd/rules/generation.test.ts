@@ -41,11 +41,6 @@ describe('a copy', () => {
     it(`has no generation if it ${title}`, () => assert.equal(parse(WITH_ROLE_BIT, NONE, flags), undefined));
   }
 
-  it('has no writes of its own only if its whole bitmap was read, and is empty', () => {
-    const dumps = ['}\n# bits-set 0;\n', '}\n# bits-set 10;\n', 'bm {\n'];
-    assert.deepEqual(dumps.map(isBitmapEmpty), [true, false, false]);
-  });
-
   it('gets the role bit only if it is to be sealed', () => {
     assert.equal(formatGeneration(SHARED, true), `${WITH_ROLE_BIT}:0::::1::::0`);
     assert.equal(formatGeneration(SHARED, false), `${SHARED}:0::::1::::0`);
@@ -65,5 +60,27 @@ describe('the copies of two nodes', () => {
     it(title, () =>
       assert.equal(canEqualizeInOrder(['a', 'b'], { a: PLAIN, ...first }, { a: PLAIN, ...second }), expected),
     );
+  }
+});
+
+describe('a bitmap', () => {
+  const ZEROS = `12 times 0x${NONE};`;
+  const LAST_WORD_SECTOR = 12 * 64 * 8;
+
+  for (const [title, sectors, words, expected] of [
+    ['is empty if it has only zeros', LAST_WORD_SECTOR, ZEROS, true],
+    [
+      'is empty despite bits beyond the end of the disk',
+      LAST_WORD_SECTOR + 16,
+      `${ZEROS} 0xFFFFFFFFFFFFFFFC;`,
+      true,
+    ],
+    ['shows a write to the last sector', LAST_WORD_SECTOR + 17, `${ZEROS} 0x0000000000000004;`, false],
+    ['shows a write near the start', LAST_WORD_SECTOR, `0x8000000000000000; ${ZEROS}`, false],
+    ['proves nothing if it is too short', LAST_WORD_SECTOR + 1, ZEROS, false],
+    ['proves nothing if the disk has no size', 0, ZEROS, false],
+  ] as const) {
+    const dump = `uuid {\n    0x${SHARED};\n}\nla-size-sect ${sectors};\nbm {\n   # at 0kB\n    ${words}\n}\n`;
+    it(title, () => assert.equal(isBitmapEmpty(dump), expected));
   }
 });
