@@ -75,7 +75,7 @@ function describePulledPlug(facts: OutageFacts): string | undefined {
   const cause = facts.hasSecondDevice ? 'if both devices fail' : 'if its BMC loses power too (a pulled plug)';
   return facts.isPairWithoutArbiter && facts.hasDrbd
     ? `${cause}, the DRBD guests of the HEALTHY node freeze until you run gnt-ha recover. A quorum device limits that to about 90 s`
-    : `${cause}, its guests and the master role wait until you run gnt-ha recover`;
+    : `${cause}, its guests and any new master wait until you run gnt-ha recover`;
 }
 
 function collectOutageFacts({ facts, drbd, members, fencingMethods, tags }: ClusterToArm): OutageFacts {
