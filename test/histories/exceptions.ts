@@ -47,6 +47,11 @@ export const EXCEPTIONS: readonly Exception[] = [
     applies: (outage) => needsNode(outage, (host) => isOffAgain(outage.run, host)),
   },
   {
+    name: 'offlineLimit',
+    example: { cluster: '3-readmitting', history: 'drop-out-and-lose-master h1' },
+    applies: waitsForOfflineLimit,
+  },
+  {
     name: 'administrator',
     example: { cluster: '3-armed', history: 'cut h2, heal h2 1m, boot h2 2m, shutdown h3' },
     applies: isHeldByAdministrator,
@@ -113,6 +118,23 @@ function waitsForFencing({ run, guest }: Case): boolean {
     ganeti.hostsWithLuxid().length === 0 ||
     unfenced.some(({ ganetiName }) => ganetiName === guest.entry.primary_node)
   );
+}
+
+/** The window of the offline limit and its cooldown together. */
+const OFFLINE_LIMIT_MS = 20 * 60_000;
+
+/** Whether the guest's node is dead but still online, after as many others were marked offline as the limit allows. */
+function waitsForOfflineLimit({ run, alone, guest }: Case): boolean {
+  const { world, ganeti } = run.sim;
+  const node = world.host(guest.entry.primary_node);
+  if (node === undefined || ganeti.isOffline(node.name)) return false;
+  if (!isOffInBoth(alone, node) && !isOutside(run, node)) return false;
+
+  const recent = world.lines.filter(({ ms }) => ms > run.nowMs - OFFLINE_LIMIT_MS);
+  const marked = world.hosts.filter(
+    (other) => other !== node && recent.some(({ text }) => text === `offline: ${other.ganetiName}`),
+  );
+  return marked.length >= Math.max(1, Math.ceil(world.hosts.length / 2) - 1);
 }
 
 /** Whether the guest is down during a pause, or waits for a node that the administrator has shut down or fenced. */

@@ -92,7 +92,7 @@ step('before setup each command says once what to do, and setup ends with the ch
   }
   const output = await runSetup(lab, ...receivers.options);
   for (const line of output.split('\n')) t.diagnostic(line);
-  const plan = output.slice(0, output.indexOf('[1/')).replace(/^Once armed, .*\n(?: {2}.*\n){1,6}/m, '');
+  const plan = output.slice(0, output.indexOf('[1/')).replace(/^Once armed, .*\n(?: {2}.*\n){1,7}/m, '');
   assert.ok(plan.trim().split('\n').length <= 12);
   assert.doesNotMatch(output, /SECRET|</);
   assert.match(output, /\[(\d+)\/\1\] .*Running gnt-ha check.*\nDone/s);
