@@ -246,8 +246,11 @@ function planRetry(
   return { ...orderFailedTargets(targets), isStuck: failures.some(isStuck) };
 }
 
-/** How long after each failed attempt a guest that keeps failing leaves its memory to others. */
-const GIVE_WAY_MS = 30_000;
+/**
+ * How long after each failed attempt a guest that keeps failing leaves its memory to others. The time ends
+ * before their first backoff does, so that they cannot try a node twice in one turn.
+ */
+const GIVE_WAY_MS = BACKOFF_MS.min;
 
 /**
  * Whether a guest that keeps failing lets less important guests that are down use its memory now.
