@@ -231,7 +231,8 @@ function explainWithoutMaster(
     name,
     lead: [
       `The state of ${name} is unknown without an answer from the master ${masterNode}`,
-      ...(place === undefined ? [] : [place]),
+      // A problem of the instance itself already names its node.
+      ...(place === undefined || own !== undefined ? [] : [place]),
     ],
     problems: cause === undefined ? [] : [cause],
     notes: cause === undefined ? [next] : [],

@@ -85,12 +85,15 @@ async function syncAll(env: Env): Promise<Attempt> {
 }
 
 /** A round that had write quorum. */
-interface Round {
+interface QuorateRound {
   readonly snapshot: QuorateSnapshot;
   readonly outcome: Attempt;
 }
 
-async function runRound(env: Env, configured: readonly ConfiguredDrbdDevice[]): Promise<Result<Round>> {
+async function runRound(
+  env: Env,
+  configured: readonly ConfiguredDrbdDevice[],
+): Promise<Result<QuorateRound>> {
   const result = await observeDrbd(env, configured);
   if (result.kind === 'failed') return holdDevices(env, result.message);
   const snapshot = result.value;

@@ -106,7 +106,7 @@ it('only these files test the mode themselves, to describe it or to choose what 
   const allowed =
     `check/rules/drbd check/rules/fencing cli/setup cli/setup-undo cluster/node-pass-cache cluster/rules/config-forks
     cluster/rules/pass-settings cluster/rules/protection cluster/rules/successors instances/observe
-    maintenance/online nodes/rules/problems setup/rules/mode`.split(/\s+/);
+    maintenance/online nodes/rules/problems setup/rules/mode setup/rules/rearming`.split(/\s+/);
   assert.deepEqual(
     found.filter((file) => !file.startsWith('src/permissions/')).toSorted(),
     allowed.map((name) => `src/${name}.ts`).toSorted(),

@@ -21,7 +21,7 @@ export interface ClusterToArm {
 }
 
 /** The properties of a cluster that decide which cases apply to it. */
-interface OutageFacts {
+interface ArmingFacts {
   readonly hasDrbd: boolean;
   /** Whether the cluster has two members and no quorum device. */
   readonly isPairWithoutArbiter: boolean;
@@ -36,7 +36,7 @@ interface LongerOutage {
   /** The first cell of the row in the manual. */
   readonly title: string;
   /** Returns what the case costs this cluster, or undefined if it does not apply. */
-  describeCost(facts: OutageFacts): string | undefined;
+  describeCost(facts: ArmingFacts): string | undefined;
 }
 
 /** The cases in which arming makes an outage longer, in the order of the manual. */
@@ -68,12 +68,12 @@ export const LONGER_OUTAGES = {
   },
 } as const satisfies Readonly<Record<string, LongerOutage>>;
 
-function describeLossOfQuorum({ hasWatchdog, hasDrbd }: OutageFacts): string {
+function describeLossOfQuorum({ hasWatchdog, hasDrbd }: ArmingFacts): string {
   if (hasWatchdog) return 'the remaining nodes reset themselves, which stops all guests';
   return hasDrbd ? 'no guest starts, and guests whose mirror breaks can freeze' : 'no guest starts';
 }
 
-function describePulledPlug(facts: OutageFacts): string | undefined {
+function describePulledPlug(facts: ArmingFacts): string | undefined {
   if (facts.hasWatchdog) return undefined;
 
   const cause = facts.hasSecondDevice ? 'if both devices fail' : 'if its BMC loses power too (a pulled plug)';
@@ -82,7 +82,7 @@ function describePulledPlug(facts: OutageFacts): string | undefined {
     : `${cause}, its guests and any new master wait until you run gnt-ha recover`;
 }
 
-function collectOutageFacts({ facts, drbd, members, fencingMethods, tags }: ClusterToArm): OutageFacts {
+function collectArmingFacts({ facts, drbd, members, fencingMethods, tags }: ClusterToArm): ArmingFacts {
   const hadArbiter = hasQuorumDevice(findMasterHostReport(facts)?.corosyncConf ?? '');
   const hasArbiter = facts.qdevice === undefined ? hadArbiter : facts.qdevice !== false;
 
@@ -97,7 +97,7 @@ function collectOutageFacts({ facts, drbd, members, fencingMethods, tags }: Clus
 
 /** Returns the note with which setup names the cases that apply to a cluster, before it arms that cluster. */
 export function formatLongerOutages(cluster: ClusterToArm): string {
-  const facts = collectOutageFacts(cluster);
+  const facts = collectArmingFacts(cluster);
   const rows = Object.values<LongerOutage>(LONGER_OUTAGES).flatMap(({ title, describeCost }) => {
     const cost = describeCost(facts);
     return cost === undefined ? [] : [`  ${title}: ${cost}.\n`];

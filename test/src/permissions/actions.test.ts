@@ -81,6 +81,16 @@ const ACTIONS: Readonly<
   requestGuestOrDrbdChangeOnNode: [
     (given) => nodes.requestGuestOrDrbdChangeOnNode(NODED, given, { kind: 'end-backup', instance: 'web' }),
   ],
+  requestEqualDrbdMetadata: [
+    (given) =>
+      nodes.requestEqualDrbdMetadata(NODED, given, {
+        kind: 'equalize-copies',
+        node: 'h2',
+        copies: [],
+        uuids: {},
+        shouldSeal: true,
+      }),
+  ],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
   grantQuorumToLoneNode: [(given) => power.grantQuorumToLoneNode(env, given), 'person'],
   submitNoOpTestJob: [(given) => jobs.submitNoOpTestJob(call, env, given, 1), 'person'],
@@ -168,7 +178,7 @@ it('these are all functions of the folder, except for those that are always allo
     exported.filter((name) => !(name in ACTIONS)).toSorted(),
     `resumeIoOrSetFencingPolicy closeMigrationSocket setUsermodeHelperParameter acceptOtherNodeAsMaster
       clearFailCounts clearFailedCibWrite clearFailedStarts clearFailedResources enableFenceDelayDevice unbanFenceDelayDevice
-      cancelOwnJob deleteJobPauseFilter restoreQueueDrainFlag undoSwitchoverDrainOnNode`
+      cancelOwnJob deleteJobPauseFilter restoreQueueDrainFlag undoSwitchoverDrainOnNode reprobeResource`
       .split(/\s+/)
       .toSorted(),
   );
