@@ -1,19 +1,22 @@
 // A node's part in sealing the mirror of a stopped instance. src/instances/seals.ts has the master's part.
 // See "Sealing a stopped mirror" in docs/internals/drbd-records.md.
 
+import { type Attempt, DONE } from '../env/attempt.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_HELPER_PATH, DRBD_LOCK_FILE, DRBD_METADATA_LOCKS_DIR } from '../env/paths.ts';
 import type { EqualizeRequest, GuestsHookAnswer } from '../ganeti/guests-hook.ts';
+import { readClusterTags } from '../ganeti/ssconf.ts';
 import { actionsOrderedByMaster } from '../permissions/orders.ts';
 import { deleteProperties } from '../permissions/records.ts';
+import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
 import { MAX_PARALLEL_DEVICES } from './devices.ts';
 import { readLocalDrbdState, updateLocalDrbdState } from './local-state.ts';
 import { toDrbdmetaArgs } from './metadata.ts';
 import { formatGeneration, type Generation, isBitmapEmpty, parseGeneration } from './rules/generation.ts';
-import { toNewerDataPropertyName } from './rules/newer-data-records.ts';
-import { CIB_TIMEOUT_MS } from './store.ts';
+import { formatComparison, toNewerDataPropertyName } from './rules/newer-data-records.ts';
+import { CIB_TIMEOUT_MS, commitCibProperties } from './store.ts';
 import { readActiveUsermodeHelper } from './usermode-helper.ts';
 
 type Copy = EqualizeRequest['copies'][number];
@@ -22,6 +25,35 @@ type Copy = EqualizeRequest['copies'][number];
 const READ_MS = 5_000;
 
 const LOCK_WAIT_MS = 10_000;
+
+/** Whether seals are allowed. Observe mode has none, because a seal can make DRBD refuse a start. */
+export function areSealsAllowed({ files }: Env): boolean {
+  return !isForbiddenByObserveMode(readClusterTags(files), 'seal-copies');
+}
+
+/** Commits that no node may rely on the seals of `volumes`. The caller must have checked the write quorum. */
+export async function withdrawSeals(env: Env, volumes: readonly string[]): Promise<Attempt> {
+  if (volumes.length === 0) return DONE;
+
+  const committed = await commitCibProperties(
+    env,
+    volumes.map((volume) => formatComparison({ volume, serial: 'none', isSealed: false })),
+  );
+  return committed.kind === 'failed' ? committed : DONE;
+}
+
+/**
+ * Frees this node from the promises of its seals, once no other node relies on them. The caller must hold the
+ * handler's lock, and have checked the write quorum.
+ * Scenario: `observe-mode-ends-a-seal`.
+ */
+export async function releaseOwnSeals(env: Env): Promise<Attempt> {
+  const volumes = new Set(Object.values(readLocalDrbdState(env).sealed));
+  const withdrawn = await withdrawSeals(env, [...volumes]);
+  if (withdrawn.kind === 'failed') return withdrawn;
+
+  return updateLocalDrbdState(env, { sealed: {} });
+}
 
 /**
  * Reads the generations of inactive copies. A copy with writes of its own, or one that was not deactivated
@@ -77,7 +109,8 @@ function isActive({ files }: Env, { minor }: Copy): boolean {
  * @returns Whether all copies now have these metadata.
  */
 export async function equalizeCopies(env: Env, request: EqualizeRequest): Promise<boolean> {
-  if (request.shouldSeal && readActiveUsermodeHelper(env) !== DRBD_HELPER_PATH) return false;
+  const canPromise = areSealsAllowed(env) && readActiveUsermodeHelper(env) === DRBD_HELPER_PATH;
+  if (request.shouldSeal && !canPromise) return false;
 
   const results = await mapWithConcurrencyLimit(request.copies, MAX_PARALLEL_DEVICES, (copy) =>
     runWithLock(env, `${DRBD_METADATA_LOCKS_DIR}/${copy.minor}`, () => equalizeCopy(env, request, copy)),
@@ -130,6 +163,9 @@ async function forgetNewerData(
   const rivals = local.rivals.filter((record) => record.volume !== volume);
   updateLocalDrbdState(env, { recorded, unrecorded, rivals });
 
+  const isQuorumMissing = !shouldSeal && areSealsAllowed(env);
+  if (isQuorumMissing) return;
+
   // This fails if Pacemaker is stopped here. A record that stays can only block a failover until the next resync.
-  if (shouldSeal) await deleteProperties(env, [toNewerDataPropertyName({ volume, node })], CIB_TIMEOUT_MS);
+  await deleteProperties(env, [toNewerDataPropertyName({ volume, node })], CIB_TIMEOUT_MS);
 }

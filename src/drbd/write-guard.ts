@@ -13,6 +13,7 @@ import { type DrbdSnapshot, observeDrbd, type QuorateSnapshot } from './observe.
 import { type DrbdCibState, toWriteGuardPropertyName } from './rules/newer-data-records.ts';
 import { findWriteGuardedVolumes } from './rules/node.ts';
 import { hasMajorityOfNodes, isFailoverImpossible } from './rules/write-quorum.ts';
+import { areSealsAllowed, releaseOwnSeals } from './seal.ts';
 import {
   type CibWriteQuorumResult,
   commitCibProperties,
@@ -46,7 +47,9 @@ export async function syncGuard(
     const changed = isGuardWanted
       ? await keepOwnGuard(env, snapshot, configured)
       : await releaseOwnGuard(env, snapshot);
-    return [switched, restored, changed].find(({ kind }) => kind === 'failed') ?? DONE;
+    const mustUnseal = records.siteHelper !== undefined && !areSealsAllowed(env);
+    const unsealed = mustUnseal ? await releaseOwnSeals(env) : DONE;
+    return [switched, restored, changed, unsealed].find(({ kind }) => kind === 'failed') ?? DONE;
   });
 }
 

@@ -1,5 +1,6 @@
 // The maintenance daemon's task that seals the mirrors of stopped instances.
 
+import { areSealsAllowed } from '../drbd/seal.ts';
 import type { Env } from '../env/env.ts';
 import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import type { InstancesSnapshot } from './observe.ts';
@@ -28,7 +29,9 @@ export class SealMirrorsTask implements PeriodicTask<Pass> {
   }
 
   follow(pass: RepairPassOutcomeForTask<Pass>): void {
-    this.#pending = new Set(pass.kind === 'ok' ? listUncomparedInstances(pass.value.instancesSnapshot) : []);
+    this.#pending = new Set(
+      pass.kind === 'ok' ? listUncomparedInstances(this.#env, pass.value.instancesSnapshot) : [],
+    );
 
     for (const instance of this.#notBeforeMs.keys()) {
       if (!this.#pending.has(instance)) this.#notBeforeMs.delete(instance);
@@ -59,15 +62,13 @@ export class SealMirrorsTask implements PeriodicTask<Pass> {
 }
 
 /** Returns the idle instances whose copies can be compared now, and have not been since their last change. */
-function listUncomparedInstances({
-  access,
-  answers,
-  instances,
-  jobs,
-  records,
-}: InstancesSnapshot): readonly string[] {
+function listUncomparedInstances(
+  env: Env,
+  { access, answers, instances, jobs, records }: InstancesSnapshot,
+): readonly string[] {
   if (records?.siteHelper === undefined) return [];
 
+  const maySeal = areSealsAllowed(env);
   const busy = new Set(jobs.flatMap((job) => job.instances));
   const comparedSerials = new Map(records.comparisons.map(({ volume, serial }) => [volume, serial]));
   const isInactive = (node: string, volume: string): boolean => {
@@ -76,7 +77,7 @@ function listUncomparedInstances({
   };
 
   return [...instances.keys()].filter((instance) => {
-    const mirror = findStoppedMirror(access?.config, instance);
+    const mirror = findStoppedMirror(access?.config, instance, maySeal);
     if (mirror === undefined || busy.has(instance)) return false;
 
     const { nodes, volumes, serial } = mirror;

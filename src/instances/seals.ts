@@ -4,12 +4,9 @@
 
 import { canEqualizeInOrder, type Generations } from '../drbd/rules/generation.ts';
 import { type DrbdCibState, formatComparison, hasSealRecord } from '../drbd/rules/newer-data-records.ts';
-import {
-  CIB_TIMEOUT_MS,
-  checkQuorumForCibWrite,
-  commitCibProperties,
-  queryNewerDataRecords,
-} from '../drbd/store.ts';
+import { areSealsAllowed, withdrawSeals } from '../drbd/seal.ts';
+import { CIB_TIMEOUT_MS, checkQuorumForCibWrite, queryNewerDataRecords } from '../drbd/store.ts';
+import { readOriginalUsermodeHelper } from '../drbd/usermode-helper.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import {
@@ -24,13 +21,16 @@ import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { requestEqualDrbdMetadata } from '../permissions/nodes.ts';
 import { setProperties } from '../permissions/records.ts';
-import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { listDrbdDisks } from './ask-nodes.ts';
 
 /** The DRBD mirror of an instance whose disks are inactive. */
 interface StoppedMirror {
   readonly instance: string;
-  /** The instance's serial number, which Ganeti raises whenever it activates or deactivates the disks. */
+  readonly maySeal: boolean;
+  /**
+   * The instance's serial number, which Ganeti raises whenever it activates or deactivates the disks. It has a
+   * suffix in observe mode, so that the copies are compared again after arming.
+   */
   readonly serial: string;
   readonly volumes: readonly string[];
   readonly nodes: readonly [NodeWithInstances, NodeWithInstances];
@@ -40,6 +40,7 @@ interface StoppedMirror {
 export function findStoppedMirror(
   config: InstancePlacementConfig | undefined,
   instance: string,
+  maySeal: boolean,
 ): StoppedMirror | undefined {
   const stored = config?.instance(instance)?.object;
   if (config === undefined || stored?.disks_active !== false) return undefined;
@@ -50,11 +51,12 @@ export function findStoppedMirror(
   if (first === undefined || second === undefined) return undefined;
 
   const volumes = listDrbdDisks(first, instance).map(({ volume }) => volume);
-  return { instance, serial: String(stored.serial_no), volumes, nodes: [first, second] };
+  const serial = String(stored.serial_no) + (maySeal ? '' : '-observed');
+  return { instance, maySeal, serial, volumes, nodes: [first, second] };
 }
 
 function readStoppedMirror(env: Env, instance: string): StoppedMirror | undefined {
-  return findStoppedMirror(readInstancePlacementConfig(env).value, instance);
+  return findStoppedMirror(readInstancePlacementConfig(env).value, instance, areSealsAllowed(env));
 }
 
 /** Seals the copies from the post-hook of a shutdown job. Does nothing on a node other than the master. */
@@ -65,14 +67,17 @@ export async function sealAfterShutdownJob(env: Env, instance: string): Promise<
 
 /**
  * Seals the copies of a stopped instance if they are equal, and stores the result in the CIB. Without write
- * quorum, it only removes a false `Outdated` mark.
+ * quorum or in observe mode, it only removes a false `Outdated` mark.
  * Scenarios: `a-stopped-instance-that-was-moved-starts-without-its-old-node`,
- * `a-stopped-instance-fails-over-after-a-shutdown-of-the-cluster`.
+ * `a-stopped-instance-fails-over-after-a-shutdown-of-the-cluster`, `a-stop-in-observe-mode-leaves-no-false-mark`.
  */
 export async function sealStoppedMirror(env: Env, instance: string): Promise<Attempt> {
   const mirror = readStoppedMirror(env, instance);
-  const refusal = findPermissionRefusal(readPermissionContextFromTags(env), 'seal-copies');
-  if (mirror === undefined || refusal !== undefined) return DONE;
+  if (mirror === undefined) return DONE;
+
+  // Observe mode corrects only what our own fencing policy causes until setup has removed it.
+  const { maySeal, serial, volumes } = mirror;
+  if (!maySeal && readOriginalUsermodeHelper(env) === undefined) return DONE;
 
   const [first, second, records, writeQuorum] = await Promise.all([
     readEnd(env, mirror.nodes[0], instance),
@@ -85,21 +90,16 @@ export async function sealStoppedMirror(env: Env, instance: string): Promise<Att
 
   const ends = orderEqualEnds(mirror, first.value, second.value);
   const canRecord = records?.siteHelper !== undefined && writeQuorum.kind === 'ok';
-  if (!canRecord) {
-    const marked = ends.filter(({ generations }) =>
-      Object.values(generations).some(({ claimsNewerData, isOutdated }) => claimsNewerData || isOutdated),
-    );
-    return await equalizeEnds(env, marked, { shouldSeal: false });
-  }
+  if (!canRecord) return await removeFalseMarks(env, ends);
 
-  const sealed = await sealEnds(env, mirror, ends, records);
-  if (sealed.kind === 'failed') return sealed;
+  const changed = maySeal ? await sealEnds(env, mirror, ends, records) : await removeFalseMarks(env, ends);
+  if (changed.kind === 'failed') return changed;
 
   // The daemon holds no lock on the instance, so a job may have used the disks in the meantime.
-  const { serial, volumes } = mirror;
   if (readStoppedMirror(env, instance)?.serial !== serial) return failure('the instance has just changed');
 
-  const results = volumes.map((volume) => formatComparison({ volume, serial, isSealed: ends.length > 0 }));
+  const isSealed = maySeal && ends.length > 0;
+  const results = volumes.map((volume) => formatComparison({ volume, serial, isSealed }));
   return await setProperties(env, results, CIB_TIMEOUT_MS);
 }
 
@@ -141,15 +141,17 @@ async function sealEnds(
 
   // Withdraw the record of an earlier stop. It would vouch for the first new seal before the second node has
   // made its promise.
-  if (recorded.length > 0) {
-    const withdrawn = await commitCibProperties(
-      env,
-      recorded.map((volume) => formatComparison({ volume, serial: 'none', isSealed: false })),
-    );
-    if (withdrawn.kind === 'failed') return withdrawn;
-  }
+  const withdrawn = await withdrawSeals(env, recorded);
+  if (withdrawn.kind === 'failed') return withdrawn;
 
   return await equalizeEnds(env, ends, { shouldSeal: true });
+}
+
+function removeFalseMarks(env: Env, ends: readonly MirrorEnd[]): Promise<Attempt> {
+  const marked = ends.filter(({ generations }) =>
+    Object.values(generations).some(({ claimsNewerData, isOutdated }) => claimsNewerData || isOutdated),
+  );
+  return equalizeEnds(env, marked, { shouldSeal: false });
 }
 
 async function equalizeEnds(

@@ -143,7 +143,8 @@ export function requestEqualDrbdMetadata(
   permissionContext: PermissionContextFor<'seal-copies'>,
   request: EqualizeRequest,
 ): Promise<GuestsHookResult<'equalize-copies'>> {
-  return runIfAllowed(noded.env, permissionContext, 'seal-copies', () => runGuestsHook(noded, request));
+  const action = request.shouldSeal ? 'seal-copies' : 'unmark-copies';
+  return runIfAllowed(noded.env, permissionContext, action, () => runGuestsHook(noded, request));
 }
 
 /** Sends a request to the hook that runs the administrator's repair commands. A query needs no permission. */

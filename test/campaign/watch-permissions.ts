@@ -59,7 +59,7 @@ const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {
   'wake-guest': /^noded .*wake-guest/,
   'end-second-copy': /^noded \/instance_shutdown/,
   'choose-copy': /^noded .*(accept|mark)-outdated/,
-  'seal-copies': /^noded .*equalize-copies/,
+  'seal-copies': /^noded .*equalize-copies.*shouldSeal\W+true/,
   'remove-volume': /^noded \/blockdev_remove/,
   'react-to-fault': /^noded .*run-command/,
   'block-dead-node': /^run (nft -f - .*table inet ganeti_ha |ss --kill .* 1811$)/s,

@@ -255,6 +255,10 @@ const TABLE = {
     does: 'mark the equal DRBD copies of a stopped instance as current',
     automatic: ['observe-only'],
   },
+  'unmark-copies': {
+    does: "remove a false outdated mark that ganeti-ha's DRBD policy has caused",
+    ...ALWAYS,
+  },
   'remove-volume': { does: 'remove an old volume', rehearsal: ATTENDED, person: ATTENDED },
   'react-to-fault': { does: 'run the repair command of a node, or begin to empty it', automatic: UNATTENDED },
 

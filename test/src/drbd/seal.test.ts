@@ -8,6 +8,7 @@ import { commitCibProperties } from '../../../src/drbd/store.ts';
 import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
+import { DATA } from '../ganeti/machine.ts';
 import { VOLUME } from './devices.ts';
 import { DrbdHost, HANDLER, KERNEL_HELPER, OWN, recordOf } from './host.ts';
 
@@ -25,6 +26,10 @@ class StoppedHost extends DrbdHost {
     super('primary', { ...HANDLER, [OWN]: recordOf('a'), [SEAL]: `sealed ${VOLUME} 7` });
     this.setState();
     this.disk.put(KERNEL_HELPER, DRBD_HELPER_PATH);
+  }
+
+  observeOnly(): void {
+    this.disk.put(`${DATA}/ssconf_cluster_tags`, 'ocf:observe-only\n');
   }
 
   equalize(shouldSeal = true): Promise<boolean> {
@@ -70,9 +75,17 @@ describe('a copy that equals its peer', () => {
     assert.deepEqual([host.fields[0], readLocalDrbdState(host.env).sealed, host.changes], [SHARED, {}, []]);
   });
 
+  it('loses its record in observe mode, without a promise', async () => {
+    const host = new StoppedHost();
+    host.observeOnly();
+    assert.equal(await host.equalize(false), true);
+    assert.deepEqual([readLocalDrbdState(host.env).sealed, host.properties.has(OWN)], [{}, false]);
+  });
+
   const cases: Record<string, (host: StoppedHost) => unknown> = {
     'it has been written since the comparison': (host) => Object.assign(host, { changedBlocks: 1 }),
     'it has another generation by now': (host) => host.fields.splice(1, 1, '7777777777777776'),
+    'a seal is requested in observe mode': (host) => host.observeOnly(),
     'it is active again': (host) => host.setState('waiting'),
     'Ganeti is about to attach it': (host) => host.disk.put('/proc/drbd', ' 0: cs:Unconfigured\n'),
     'its metadata cannot be changed': (host) => Object.assign(host, { isMetadataWritable: false }),
@@ -97,6 +110,20 @@ describe('the seals in the CIB', () => {
     host.properties.delete('drbd-handler');
     await syncNewerDataRecordsToCib(host.env, 'all');
     assert.equal(host.properties.has(SEAL), false);
+  });
+
+  it('bind a node in observe mode until their withdrawal is committed', async () => {
+    const host = new StoppedHost();
+    await host.equalize();
+    host.observeOnly();
+    host.failing = /--xml-text/;
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    assert.deepEqual(readLocalDrbdState(host.env).sealed, { 0: VOLUME });
+
+    host.failing = undefined;
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    assert.deepEqual(readLocalDrbdState(host.env).sealed, {});
+    assert.equal(host.properties.get(SEAL), `unsealed ${VOLUME} none`);
   });
 
   it('are deleted by a node that commits after booting alone', async () => {
