@@ -185,7 +185,11 @@ export async function requestNewWriteGuards(
   me: string,
 ): Promise<Attempt> {
   const guarded = [...guards.keys()];
-  const others = guarded.filter((node) => node !== me && isOnline(state, node, guarded));
+
+  // Include an online node that is unclean. It may be fenced before it has recorded its writes.
+  const others = guarded.filter(
+    (node) => node !== me && findPacemakerNode(state.nodes, guarded, node)?.online === true,
+  );
   if (others.length === 0) return DONE;
 
   const committed = await commitCibProperties(

@@ -3,7 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { saveConnectionHistories } from '../../../src/drbd/devices.ts';
-import { checkQuorumForCibWrite, commitCibProperties, releaseWriteGuards } from '../../../src/drbd/store.ts';
+import {
+  checkQuorumForCibWrite,
+  commitCibProperties,
+  queryNewerDataRecords,
+  releaseWriteGuards,
+  requestNewWriteGuards,
+} from '../../../src/drbd/store.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
 import { deviceOf } from './devices.ts';
 import { DrbdHost, GUARDED, OWN, RAISE, recordOf, SET_OWN } from './host.ts';
@@ -121,4 +127,15 @@ describe('the release of guards', () => {
     host.pacemaker = 'stopped';
     assert.deepEqual(await releaseWriteGuards(host.env), DONE);
   });
+});
+
+it('a node whose lease has lapsed also distrusts a peer that is online, but about to be fenced', async () => {
+  const host = new DrbdHost('primary', TWO_GUARDS);
+  host.nodes = { a: {}, b: { unclean: true } };
+  const { value: state } = await checkQuorumForCibWrite(host.env);
+  const records = await queryNewerDataRecords(host.env);
+  assert.ok(state && records);
+
+  assert.deepEqual(await requestNewWriteGuards(host.env, state, records, 'a'), DONE);
+  assert.deepEqual(host.changes, ['set drbd-guard-b releasing', RAISE]);
 });
