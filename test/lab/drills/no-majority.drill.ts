@@ -5,10 +5,11 @@ import { listNodesRunning } from '../configure.ts';
 import type { Lab } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
+import { readRecords } from '../storage/records.ts';
 import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndReadmit, bootAndWait, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
-import { assertNeverRestarted, guestDrillsOn, type Placement, waitUntilSettled } from './guest-drills.ts';
+import { assertNeverRestarted, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
 import { runWithoutMajority } from './without-majority.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
@@ -82,24 +83,21 @@ drill(
 );
 
 for (const when of ['together with it', 'before it'] as const) {
-  // After an earlier death the master has relaxed its write guard, so a DRBD guest would wait for consent.
-  const guests: Placement =
-    when === 'before it' ? { shop: 'master' } : { shop: 'master', db: ['master', 'third'] };
-
   drill(
     `a replaced master starts no guest if it wins the vote through a node that died ${when}`,
-    guests,
+    { shop: 'master', db: ['master', 'third'] },
     async ({ lab, client, master, second, third }) => {
       const dead = [master, second];
       if (when === 'before it') {
         await lab.kill(second);
         await waitForOffline(lab, second, Date.now() / 1_000, 120_000);
+        await waitForRelaxedGuard(lab, master);
       }
       await lab.setBmcState({ dead });
       await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
       await waitForNodeRoleStopped(lab, third);
-      await runWithoutMajority(lab, third, dead);
-      await Promise.all(Object.keys(guests).map((name) => client.waitUntilHeard(name, { on: third })));
+      await runWithoutMajority(lab, third, dead, when === 'before it' ? 'db' : undefined);
+      await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name, { on: third })));
 
       await lab.setBmcState({ dead: [] });
       await Promise.all(dead.map((host) => bootAndWait(lab, host)));
@@ -132,4 +130,9 @@ async function waitForOnlyMaster(lab: Lab, host: string): Promise<void> {
 
 async function waitForFailedFencing(lab: Lab, host: string): Promise<void> {
   await waitForLocalStatus(lab, host, /its fencing has failed.*gnt-ha recover/, 400_000);
+}
+
+async function waitForRelaxedGuard(lab: Lab, host: string): Promise<void> {
+  const isRelaxed = async () => (await readRecords(lab, host)).guards.get(fullName(host)) === 'relaxed';
+  await lab.waitFor(`the relaxed write guard of ${host}`, isRelaxed, 300_000, 2_000);
 }

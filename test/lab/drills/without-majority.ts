@@ -4,8 +4,17 @@ import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
 
-/** Runs the documented commands that let `survivor` continue without the `dead` nodes. */
-export async function runWithoutMajority(lab: Lab, survivor: string, dead: readonly string[]): Promise<void> {
+/**
+ * Runs the documented commands that let `survivor` continue without the `dead` nodes.
+ *
+ * @param doubtful A DRBD instance that must wait for consent, and then gets it.
+ */
+export async function runWithoutMajority(
+  lab: Lab,
+  survivor: string,
+  dead: readonly string[],
+  doubtful?: string,
+): Promise<void> {
   const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));
   await lab.exec(survivor, commands.slice(0, -1).join(' && '), { timeoutMs: 400_000 });
 
@@ -14,6 +23,11 @@ export async function runWithoutMajority(lab: Lab, survivor: string, dead: reado
     const result = await lab.exec(survivor, `${commands.at(-1)} --yes`, { check: false, timeoutMs: 400_000 });
     return result.stderr.includes('not running ganeti-node') ? new NotYet(result.stderr) : result;
   };
-  const { code, stderr } = await lab.waitFor('gnt-ha recover', confirm, 400_000, 3_000);
-  assert.equal(code, 0, stderr);
+  const { code, stdout, stderr } = await lab.waitFor('gnt-ha recover', confirm, 400_000, 3_000);
+  assert.equal(code, doubtful === undefined ? 0 : 1, stderr);
+
+  if (doubtful !== undefined) {
+    assert.match(stdout + stderr, RegExp(`${doubtful}\\S* needs your decision`));
+    await lab.exec(survivor, ['gnt-ha', 'repair', '--accept-old-copy', doubtful], { timeoutMs: 400_000 });
+  }
 }
