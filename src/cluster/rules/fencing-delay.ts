@@ -128,12 +128,16 @@ export function isNodeUnseenSinceClusterStart(
 ): boolean {
   const target = nodes.find(({ name }) => name === node);
   if (target?.unclean !== true || target.online) return false;
+
+  // A node that was lost still has its node agent listed. `expected_up` does not show that, because Pacemaker
+  // 3.0.0 can clear it for a lost member when a new DC is elected.
+  const hasAgent = placement?.instances.some((agent) => agent.nodes.includes(node));
+  if (hasAgent) return false;
   if (target.type === 'member') return !target.expectedUp;
 
-  // Pacemaker never sets `expected_up` for a remote node. One that was lost still has its node agent listed.
+  // Pacemaker never sets `expected_up` for a remote node.
   // Scenario: `a-remote-node-that-boots-slowly-is-not-switched-off`.
-  const hasNoAgent = placement?.instances.every((agent) => !agent.nodes.includes(node)) === true;
-  return hasNoAgent && upMs < BOOT_GRACE_MS;
+  return placement !== undefined && upMs < BOOT_GRACE_MS;
 }
 
 /**

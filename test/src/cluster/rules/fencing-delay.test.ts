@@ -149,6 +149,8 @@ describe('a node', () => {
   for (const [title, flags, instances, upMs, expected] of [
     ['that the DC does not expect is unseen since the cluster started', {}, ON_A, BOOT_GRACE_MS, true],
     ['that was a member is not unseen', { expectedUp: true }, ON_A, 0, false],
+    ['that still has an agent is not unseen, although a new DC does not expect it', {}, ON_B, 0, false],
+    ['that the DC does not expect is unseen if the resources are unknown', {}, undefined, 0, true],
     ['that has left cleanly is not unseen', { unclean: false }, ON_A, 0, false],
     ['that is online is not unseen', { online: true }, ON_A, 0, false],
     ['that Pacemaker does not list is not unseen', { name: 'c' }, ON_A, 0, false],
