@@ -39,7 +39,8 @@ export const EXCEPTIONS: readonly Exception[] = [
   {
     name: 'newestCopy',
     example: { cluster: '5-armed', history: 'cut h2 1m, power-off h3 1m, heal h2' },
-    applies: (outage) => needsNode(outage, (host) => isOffInBoth(outage.alone, host)),
+    applies: (outage) =>
+      needsNode(outage, (host) => isOffInBoth(outage.alone, host)) || lacksConfiguration(outage),
   },
   {
     name: 'fencedAgain',
@@ -105,6 +106,16 @@ function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => bo
     isOutside(run, host) || isOffInBoth(alone, host) || isOffAgain(run, host) || isFencedByHand(run, host);
 
   return guest.runsOn.length === 0 && holders.every(isBeyondReach) && holders.some(isMissing);
+}
+
+/** Whether the guest is down, and every node with Ganeti's current configuration is dead. */
+function lacksConfiguration({ run, alone, guest }: Case): boolean {
+  const { world, ganeti } = run.sim;
+  const { serial_no: serial } = ganeti.validConfig();
+  const holders = world.hosts.filter(({ name }) => ganeti.configOf(name)?.serial_no === serial);
+
+  const hasMaster = ganeti.hostsWithLuxid().length > 0;
+  return guest.runsOn.length === 0 && !hasMaster && holders.every((host) => isOffInBoth(alone, host));
 }
 
 /** Whether a node that cannot be fenced might run the guest or the master, or might have fenced its only partner. */

@@ -48,8 +48,11 @@ export const LONGER_OUTAGES = {
   noQuorum: { title: 'Quorum is lost', describeCost: describeLossOfQuorum },
   unfenced: { title: 'A lost node cannot be fenced', describeCost: describePulledPlug },
   newestCopy: {
-    title: 'The newest DRBD copy is unreachable',
-    describeCost: ({ hasDrbd }) => (hasDrbd ? 'its guest does not start on the other copy' : undefined),
+    title: 'The newest copy is unreachable',
+    describeCost: ({ hasDrbd }) =>
+      hasDrbd
+        ? 'no guest starts with an outdated DRBD copy or configuration'
+        : 'no guest starts with an outdated configuration',
   },
   fencedAgain: {
     title: 'A fenced node may not be switched on',
