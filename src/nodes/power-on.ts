@@ -6,7 +6,11 @@ import { observePermissionContext } from '../cluster/permission-context.ts';
 import { isNodeHealthyMember } from '../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../cluster/rules/node.ts';
 import { resolveNodePassSettings } from '../cluster/rules/pass-settings.ts';
-import { findLastSuccessMs, findPowerOnSinceFencing } from '../cluster/rules/power-history.ts';
+import {
+  determineOutageCause,
+  findLastSuccessMs,
+  findPowerOnSinceFencing,
+} from '../cluster/rules/power-history.ts';
 import {
   type ClusterSnapshot,
   hasQuorum,
@@ -25,9 +29,10 @@ import {
   formatOfflineCausePropertyName,
   formatOfflineCauseRecord,
   formatPowerOnPropertyName,
-  isShutdownRecord,
+  isProvisionalRecord,
+  type OfflineCause,
   type OfflineCauseRecord,
-  SHUTDOWN_RECORD,
+  PROVISIONAL_RECORD,
 } from '../pacemaker/return-records.ts';
 import { restorePower } from '../permissions/power.ts';
 import { deleteProperty, setProperty } from '../permissions/records.ts';
@@ -71,7 +76,7 @@ export async function switchOnFencedNodes(
   if (!mayAct || chooseResponsibleNode(ssconf, cluster) !== me) return false;
 
   const returns = await observeNodeReturnFacts(env, ssconf, cluster);
-  if (me === ssconf.masterNode) await updateRecordsOfOnlineNodes(request, cluster, returns);
+  if (me === ssconf.masterNode) await updateProvisionalRecords(request, cluster, returns);
   if (me !== ssconf.masterNode && !returns.needsMaster) return false;
   if (!cluster.states.some((state) => needsAttention(state, request, returns))) return false;
 
@@ -108,7 +113,7 @@ function needsAttention(
   const settings = resolveNodePassSettings(ssconf.clusterTags, ssconf.nodeList.length);
   const isOffline = ssconf.offlineNodes.includes(state.node);
   const isUnrecorded =
-    isOffline && !returns.causes.some((record) => record.node === state.node && !isShutdownRecord(record));
+    isOffline && !returns.causes.some((record) => record.node === state.node && !isProvisionalRecord(record));
 
   if (isReturnWanted(state, { ssconf, settings, returns })) {
     const isStillOff = isSilentSinceFencing(state) && findPowerOnSinceFencing(state) === undefined;
@@ -120,11 +125,12 @@ function needsAttention(
 }
 
 /**
- * Records the online nodes that were shut down, and deletes the other records of online nodes. After a cold
- * start, Pacemaker fences a node that was shut down like one that was lost.
+ * Records the nodes that an administrator has shut down or fenced, and deletes the other records of online
+ * nodes. After a cold start, Pacemaker fences such a node like one that was lost.
+ * Scenario: `a-node-that-was-fenced-by-hand-stays-off-after-a-cold-start`.
  * Scenario: `a-node-that-was-shut-down-stays-off-after-a-cold-start`.
  */
-async function updateRecordsOfOnlineNodes(
+async function updateProvisionalRecords(
   { env, ssconf }: PowerOnRequest,
   cluster: ClusterSnapshot,
   { causes }: NodeReturnFacts,
@@ -134,19 +140,34 @@ async function updateRecordsOfOnlineNodes(
   for (const record of causes.filter(isOnline)) {
     const isAbsent =
       ssconf.nodeList.includes(record.node) && findNode(cluster, record.node).state !== 'member';
-    if (isAbsent && isShutdownRecord(record)) continue;
+    if (isAbsent && isProvisionalRecord(record)) continue;
 
     const property = formatOfflineCausePropertyName(record.node);
     warnIfFailed(env, await deleteProperty(env, property, PROPERTY_WRITE_TIMEOUT_MS));
   }
 
   // The record waits for a stable membership, so that a shutdown of the whole cluster leaves none.
-  for (const { node, state } of cluster.states.filter(isOnline)) {
-    const isNewShutdown = state === 'left' && !causes.some((record) => record.node === node);
-    if (isNewShutdown && !hasRingChangedWithin(env, SHUTDOWN_SETTLES_MS)) {
-      await storeCause(env, { node, ...SHUTDOWN_RECORD });
+  for (const state of cluster.states) {
+    const { node } = state;
+    const recorded = causes.find((record) => record.node === node)?.cause;
+    const cause = findUnrecordedIntent(state, isOnline(state), recorded);
+    if (cause !== undefined && !hasRingChangedWithin(env, SHUTDOWN_SETTLES_MS)) {
+      await storeCause(env, { node, cause, ...PROVISIONAL_RECORD });
     }
   }
+}
+
+/** Returns how an administrator has switched the node off, unless its record already keeps it off. */
+function findUnrecordedIntent(
+  state: ClusterNode,
+  isOnline: boolean,
+  recorded: OfflineCause | undefined,
+): OfflineCause | undefined {
+  if (recorded !== undefined && recorded !== 'lost') return undefined;
+  if (state.state === 'left') return isOnline ? 'down' : undefined;
+
+  const cause = determineOutageCause(state.fencings);
+  return isSilentSinceFencing(state) && cause === 'fenced-by-hand' ? cause : undefined;
 }
 
 async function storeCause(env: Env, record: OfflineCauseRecord): Promise<void> {

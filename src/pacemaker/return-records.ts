@@ -33,11 +33,11 @@ export interface OfflineCauseRecord {
   readonly job: number;
 }
 
-/** The record of a node that was shut down, and is still online in Ganeti. No real node has this serial. */
-export const SHUTDOWN_RECORD = { cause: 'down', serial: 0, job: 0 } as const;
+/** Marks the record of a node that is off on purpose, whatever its offline flag. No real node has this serial. */
+export const PROVISIONAL_RECORD = { serial: 0, job: 0 } as const;
 
-export function isShutdownRecord(record: OfflineCauseRecord | undefined): boolean {
-  return record?.serial === SHUTDOWN_RECORD.serial;
+export function isProvisionalRecord(record: OfflineCauseRecord): boolean {
+  return record.serial === PROVISIONAL_RECORD.serial;
 }
 
 /** Returns the name of the cluster property with the record of a node, given by its name in Ganeti. */

@@ -11,7 +11,7 @@ import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { isOcfAgentJobSource, type ReceivedOfflineJob } from '../../ganeti/jobs.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import {
-  isShutdownRecord,
+  isProvisionalRecord,
   type OfflineCause,
   type OfflineCauseRecord,
 } from '../../pacemaker/return-records.ts';
@@ -85,7 +85,7 @@ export function determineOfflineCause(
 
   const isChangedLater = changedMs > (job.endedMs ?? job.receivedMs) + MAX_FENCING_TO_OFFLINE_MS;
   if (isChangedLater || previous?.job === job.id) return { ...record, cause: 'changed-since' };
-  if (isShutdownRecord(previous)) return { ...record, cause: 'down' };
+  if (previous !== undefined && isProvisionalRecord(previous)) return { ...record, cause: previous.cause };
 
   // Later fencings say nothing about the cause. After a cold start, Pacemaker fences every absent node.
   const earlier = fencings.filter(({ completedMs = 0 }) => completedMs <= job.receivedMs + MAX_CLOCK_SKEW_MS);
@@ -123,5 +123,7 @@ export function findAdministratorClaim(
   const cause = entry && findOfflineCause(entry, snapshot);
   if (cause !== undefined && cause !== 'lost' && cause !== 'down') return claim(cause);
 
-  return determineOutageCause(state.fencings) === 'fenced-by-hand' ? claim('fenced-by-hand') : undefined;
+  const record = snapshot.returns?.causes.findLast(({ node }) => node === state.node);
+  const causes = [determineOutageCause(state.fencings), record?.cause];
+  return causes.includes('fenced-by-hand') ? claim('fenced-by-hand') : undefined;
 }

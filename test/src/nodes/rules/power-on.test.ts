@@ -93,6 +93,10 @@ table('the node stays off', 'blocked', {
   'during a pause': { overrides: { kind: 'ok', value: { pauses: [PAUSE], liftedLimits: [] } } },
   'during its maintenance': { node: { offline: true, tags: ['ocf:maintenance:on'] } },
   'in maintenance mode': { maintenanceMode: true },
+  'after a gnt-ha fence that only a provisional record remembers': needed({
+    cause: 'fenced-by-hand',
+    serial: 0,
+  }),
   'without quorum': { quorum: false },
   'within a day of its last power-on': recorded(DAY - 1),
   'within a day of an attempt that seemed to fail': {
