@@ -21,6 +21,7 @@ import { ShunListSyncTask } from '../shunning/task.ts';
 import { PacemakerCleanupTask } from './cleanup-task.ts';
 import { MarkFencedNodeOfflineTask } from './fenced-node-task.ts';
 import { StalledQueueTask } from './queue-task.ts';
+import { SlowDaemonTask } from './slow-daemon-task.ts';
 import { TaskRunner } from './task-runner.ts';
 import { PauseDuringGanetiUpgradeTask } from './upgrade-task.ts';
 
@@ -56,6 +57,7 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
     faults,
     new BlockHungNodedTask(env, blockingJobs),
     new StalledQueueTask(env),
+    new SlowDaemonTask(env),
     blockingJobs,
     new PacemakerCleanupTask(env),
     new ShunListSyncTask(env),

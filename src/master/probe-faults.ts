@@ -15,7 +15,12 @@ import {
 } from '../ganeti/probes.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
-import { type HostFault, type MasterWorkDaemon, trackProbedFault } from '../state/host-faults.ts';
+import {
+  type HostFault,
+  hasAnsweredLate,
+  type MasterWorkDaemon,
+  trackProbedFault,
+} from '../state/host-faults.ts';
 import { readMasterRoleRunState } from '../state/run-state.ts';
 import { describeLostPrimaryNetwork, findGracePeriodMs, isRecoveryWaiting } from './rules/probed-faults.ts';
 import type { OwnNodeIdentity } from './rules/role.ts';
@@ -34,15 +39,16 @@ export interface BrokenDaemon extends DaemonFault {
 export async function findBrokenDaemon(
   env: Env,
   { me, ssconf }: OwnNodeIdentity,
+  timeoutMs = PROBE_TIMEOUT_MS,
 ): Promise<BrokenDaemon | undefined> {
   const address = ssconf.primaryIps.get(me);
   const hasRole = ssconf.masterNode === me && readMasterRoleRunState(env) === 'started';
   if (!hasRole || address === undefined) return undefined;
 
   const [noded, wconfd, luxid] = await Promise.all([
-    probeNoded(env, address, PROBE_TIMEOUT_MS),
-    probeWconfd(env, PROBE_TIMEOUT_MS),
-    probeLuxid(env, PROBE_TIMEOUT_MS),
+    probeNoded(env, address, timeoutMs),
+    probeWconfd(env, timeoutMs),
+    probeLuxid(env, timeoutMs),
   ]);
 
   const isNodedBroken = noded.kind !== 'ok' && isDaemonDeadOrHung(noded);
@@ -68,6 +74,7 @@ export async function findLastingFault(
   const lastedMs = trackProbedFault(env, isCutOff ? 'network' : broken?.daemon);
   const graceMs = findGracePeriodMs({
     isStoppedDaemon: !isCutOff && broken?.kind === 'dead',
+    isSlowDaemon: !isCutOff && broken?.kind === 'hung' && hasAnsweredLate(env),
     isRecoveryWaiting: isRecoveryWaiting(cluster, ssconf, readRingAgeMs(env)),
   });
   if (lastedMs < graceMs) return undefined;

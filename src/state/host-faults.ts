@@ -8,7 +8,7 @@ import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
 import { findMaintdRestartLoop } from './daemon-progress.ts';
 import { readMasterRoleRunState } from './run-state.ts';
-import { isNumber, isText, readStateFile } from './state-file.ts';
+import { isNumber, isText, makeValidatorOptional, readStateFile } from './state-file.ts';
 
 /** The daemons of Ganeti without which a master cannot recover instances. */
 const MASTER_WORK_DAEMONS = ['ganeti-noded', 'ganeti-wconfd', 'ganeti-luxid'] as const;
@@ -96,11 +96,13 @@ export function findHostFault(env: Env): HostFault | undefined {
   return { part: 'ganeti-maintd', problem: { code: Reason.maintdStuck, text } };
 }
 
-/** The part of this host that has failed its latest probes. Both times are the host's uptime. */
+/** The part of this host that has failed its latest probes. All times are the host's uptime. */
 interface ProbedFault {
   readonly part: HostFaultLocation;
   readonly sinceMs: number;
   readonly lastMs: number;
+  /** When the daemons last answered a probe with a longer timeout. */
+  readonly answeredMs?: number;
 }
 
 /** The age at which a failed probe is forgotten. No probes run during a standby, for example. */
@@ -112,6 +114,7 @@ export function readProbedFault(env: Env): ProbedFault | undefined {
     part: isText,
     sinceMs: isNumber,
     lastMs: isNumber,
+    answeredMs: makeValidatorOptional(isNumber),
   });
   return fault !== undefined && (readUptimeMs(env) ?? 0) - fault.lastMs < PROBE_VALID_MS ? fault : undefined;
 }
@@ -126,6 +129,23 @@ export function trackProbedFault(env: Env, part: HostFaultLocation | undefined):
 
   const lastMs = readUptimeMs(env) ?? 0;
   const sinceMs = before?.part === part ? before.sinceMs : lastMs;
-  env.files.write(PROBED_FAULT_FILE, JSON.stringify({ part, sinceMs, lastMs }));
+  env.files.write(PROBED_FAULT_FILE, JSON.stringify({ ...before, part, sinceMs, lastMs }));
   return lastMs - sinceMs;
+}
+
+/** For how long a late answer shows that a daemon is not hung. */
+const LATE_ANSWER_VALID_MS = 60_000;
+
+/** Records that the daemon which fails its probes has answered one with a longer timeout. */
+export function recordLateAnswer(env: Env): void {
+  const fault = readProbedFault(env);
+  if (fault === undefined) return;
+
+  env.files.write(PROBED_FAULT_FILE, JSON.stringify({ ...fault, answeredMs: readUptimeMs(env) }));
+}
+
+/** Whether the daemon that fails its probes is merely slow. */
+export function hasAnsweredLate(env: Env): boolean {
+  const answeredMs = readProbedFault(env)?.answeredMs;
+  return answeredMs !== undefined && (readUptimeMs(env) ?? 0) - answeredMs < LATE_ANSWER_VALID_MS;
 }

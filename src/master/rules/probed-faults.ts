@@ -14,14 +14,19 @@ import { advise } from '../../problems/remedy.ts';
  * How long a probe must keep failing.
  * - `normal` exceeds the time for which a dead node still counts as a member.
  * - `stoppedDaemon` leaves time for an upgrade of Ganeti, and for ganeti-watcher to start the daemon.
+ * - `slowDaemon` applies while a recovery waits. At other times, a slow daemon is no fault of the host.
  */
-const GRACE_MS = { normal: 15_000, stoppedDaemon: 600_000 } as const;
+const GRACE_MS = { normal: 15_000, stoppedDaemon: 600_000, slowDaemon: 150_000 } as const;
 
 /** Returns how long a probe must have failed before the host counts as sick. */
 export function findGracePeriodMs(facts: {
   readonly isStoppedDaemon: boolean;
+  readonly isSlowDaemon: boolean;
   readonly isRecoveryWaiting: boolean;
 }): number {
+  // Scenario: `a-luxid-that-stays-too-slow-for-a-recovery-costs-the-role`.
+  if (facts.isSlowDaemon) return facts.isRecoveryWaiting ? GRACE_MS.slowDaemon : Infinity;
+
   return facts.isStoppedDaemon && !facts.isRecoveryWaiting ? GRACE_MS.stoppedDaemon : GRACE_MS.normal;
 }
 

@@ -89,6 +89,7 @@ interface HostActions {
   stopDaemon(host: string, daemon: string): void;
   killDaemon(host: string, daemon: string): void;
   hangDaemon(host: string, daemon: string, manner?: 'refusing' | 'stuck' | 'suspended'): void;
+  slowDaemon(host: string, daemon: string, lagMs: number): void;
   wakeDaemon(host: string, daemon: string): void;
   removePidFile(host: string, daemon: string): void;
   corruptSsconf(host: string, key: string, text: string): void;
@@ -233,6 +234,10 @@ function createHostActions(ganeti: Ganeti): HostActions {
     killDaemon: (name, daemon) => endDaemon(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'killed'),
     hangDaemon: (name, daemon, manner = 'suspended') =>
       setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), manner),
+    slowDaemon: (name, daemon, lagMs) => {
+      const process = hostOf(ganeti, name).daemons.get(daemonOf(daemon));
+      if (process !== undefined) process.lagMs = lagMs;
+    },
     wakeDaemon: (name, daemon) => setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'working'),
     removePidFile: (name, daemon) =>
       void hostOf(ganeti, name).host.disk.remove(`${RUN_DIR}/${daemonOf(daemon)}.pid`),

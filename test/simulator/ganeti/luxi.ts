@@ -346,7 +346,7 @@ class DaemonStream implements SocketStream {
       return;
     }
 
-    clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
+    clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame) + (process.lagMs ?? 0), () => {
       if (!process.isRunning || process.state !== 'working') {
         this.#handle(frame);
         return;

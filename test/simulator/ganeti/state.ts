@@ -21,6 +21,8 @@ export interface DaemonProcess {
    * and a `suspended` one was stopped by SIGSTOP.
    */
   state: 'working' | 'refusing' | 'stuck' | 'suspended';
+  /** How much longer than usual each answer on the daemon's Unix socket takes. */
+  lagMs?: number;
   isRunning: boolean;
   /** Callbacks, called when the daemon works again and when it ends. Each callback removes itself. */
   readonly listeners: Set<() => void>;

@@ -333,6 +333,9 @@ const ganetiVerbs: Verbs = {
   'hang-daemon': daemonVerb('it runs, but does not answer', (ganeti, host, daemon) =>
     ganeti.hangDaemon(host, daemon, 'suspended'),
   ),
+  'slow-daemon': daemonVerb('luxid or wconfd takes 30 s for each answer', (ganeti, host, daemon) =>
+    ganeti.slowDaemon(host, daemon, 30_000),
+  ),
   'spoil-daemon': daemonVerb('it answers all requests with an error', (ganeti, host, daemon) =>
     ganeti.hangDaemon(host, daemon, 'refusing'),
   ),
