@@ -1,7 +1,7 @@
 // `gnt-ha readmit`: returns a node to service after a failure, a fault, a maintenance or a rehearsal.
 
 import { observeClusterForCli } from '../cluster/observe.ts';
-import { findSignOfLife } from '../cluster/peers.ts';
+import { askIfNodesAreUp } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { isFencingOn } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
@@ -65,8 +65,9 @@ async function findFencedNode({ env, ssconf, node }: NodeMaintenanceSession): Pr
   const state = findNode(cluster, node);
   if (!isFencingOn(cluster) || !isSilentSinceFencing(state)) return undefined;
 
-  const signOfLife = await findSignOfLife(env, node, ssconf);
-  return signOfLife === undefined ? state.pacemaker?.name : undefined;
+  // Only a real answer counts, because this host's own firewall refuses connections to a fenced node.
+  const [probe] = await askIfNodesAreUp(env, [node], ssconf);
+  return probe?.answers === true ? undefined : state.pacemaker?.name;
 }
 
 /**

@@ -3,8 +3,9 @@
 
 import assert from 'node:assert/strict';
 import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { waitForOffline } from '../timeline.ts';
 import { runOnMaster } from './drbd-drills.ts';
-import { waitUntilHealthy } from './drill-lab.ts';
+import { drillsOn, waitUntilHealthy } from './drill-lab.ts';
 import { guestDrillsOn, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 import { readEventLogsSince } from './invariants.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
@@ -59,5 +60,17 @@ drill(
 
     await assertTwoCopies(scene, 'db');
     return { fenced: rack, offlined: rack, isLabSpent: true };
+  },
+);
+
+drillsOn({ hosts: 3, hasScenarios: false }).drill(
+  'gnt-ha readmit switches a node on whose traffic is still blocked',
+  async ({ lab, mark }) => {
+    await runOnMaster(lab, 'gnt-ha', 'fence', '--yes', 'h3');
+    await waitForOffline(lab, 'h3', mark.since, RETURN_MS);
+
+    const { stdout } = await lab.exec('h1', ['gnt-ha', 'readmit', 'h3'], { timeoutMs: RETURN_MS });
+    assert.match(stdout, /is switched on\.\n.*is online again/s);
+    return { fenced: ['h3'], offlined: ['h3'] };
   },
 );
