@@ -1,6 +1,7 @@
 // Reads the facts that decide whether a failed node is switched on and readmitted without an administrator.
 
 import type { Env } from '../env/env.ts';
+import { listNodesWithSilentDevices } from '../fencing/backoff.ts';
 import { readSsconfLinesOrEmpty, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import { readOfflineCauseRecords, readPowerOnRecords } from '../pacemaker/return-records.ts';
@@ -20,6 +21,7 @@ export async function observeNodeReturnFacts(
     needs: readRepairState(env)?.needs,
     causes: readOfflineCauseRecords(env),
     powerOns: readPowerOnRecords(env),
+    withSilentDevices: listNodesWithSilentDevices(env),
     needsMaster: await areInstancesLeftWithoutMaster(env, ssconf, cluster),
   };
 }

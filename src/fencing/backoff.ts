@@ -11,6 +11,7 @@ import { parseAs, parseJson } from '../ganeti/json.ts';
 import type { ConfiguredDevice } from './devices.ts';
 import {
   type FenceDeviceStatusResult,
+  type PowerStatus,
   queryConfiguredDeviceStatus,
   STATUS_TIMEOUT_MS,
 } from './power-status.ts';
@@ -108,6 +109,24 @@ export async function queryDeviceWithBackoff(
   const result = await queryConfiguredDeviceStatus(env, device, target, STATUS_TIMEOUT_MS);
   recordFenceQueries(env, [{ ...query, result }], stopped);
   return result;
+}
+
+/** Stands for all devices of a node together. No real device has this ID. */
+const ALL_DEVICES = '*';
+
+/** Records whether any device of a node has answered `askPowerStatus`. */
+export function recordPowerStatusOfNode(env: Env, target: string, { areDevicesSilent }: PowerStatus): void {
+  const result: FenceDeviceStatusResult = areDevicesSilent
+    ? { kind: 'no-answer', message: '' }
+    : { kind: 'off' };
+  recordFenceQueries(env, [{ device: ALL_DEVICES, target, result }], []);
+}
+
+/** Returns the Pacemaker names of the nodes whose devices are all silent, and must not be asked now. */
+export function listNodesWithSilentDevices(env: Env): readonly string[] {
+  return listPostponedFenceQueries(env, [])
+    .filter(({ device }) => device === ALL_DEVICES)
+    .map(({ target }) => target);
 }
 
 /** Allows all queries again. It is for commands that an administrator runs after repairing a device. */

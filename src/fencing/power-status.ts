@@ -122,6 +122,8 @@ export interface PowerStatus {
    * fail.
    */
   readonly hasWatchdog: boolean;
+  /** Whether devices were asked, and none has answered. Some kinds of device cannot be asked. */
+  readonly areDevicesSilent?: boolean;
 }
 
 /** The timeout for a status query. A working BMC answers within seconds. */
@@ -142,7 +144,11 @@ export async function askPowerStatus(env: Env, node: string): Promise<PowerStatu
   );
 
   const kind = (['on', 'off'] as const).find((power) => trials.some((trial) => trial.kind === power));
-  return { kind: kind ?? 'no-answer', hasWatchdog };
+  return {
+    kind: kind ?? 'no-answer',
+    hasWatchdog,
+    areDevicesSilent: kind === undefined && trials.length > 0,
+  };
 }
 
 const LOCAL_TIMEOUT_MS = 5_000;

@@ -19,6 +19,7 @@ import {
 } from '../cluster/rules/snapshot.ts';
 import { failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { recordPowerStatusOfNode } from '../fencing/backoff.ts';
 import { askPowerStatus } from '../fencing/power-status.ts';
 import { queryNodeOffliningJobs } from '../ganeti/jobs.ts';
 import type { LuxiSession } from '../ganeti/luxi.ts';
@@ -224,8 +225,11 @@ async function switchOn(env: Env, snapshot: NodesSnapshot, state: ClusterNode, t
   const { node } = state;
   const name = state.pacemaker?.name ?? node;
 
-  // Even a failed attempt ends the proof of fencing for an online node, and only a working device can renew it.
-  const power = snapshot.ssconf.offlineNodes.includes(node) ? undefined : await askPowerStatus(env, name);
+  // The only attempt is saved until a device answers.
+  // Scenario: `a-node-is-switched-on-when-its-bmc-answers-again`.
+  const power = await askPowerStatus(env, name);
+  recordPowerStatusOfNode(env, name, power);
+  if (power.areDevicesSilent) return;
 
   // A refusal does not use up the node's only attempt.
   const permissionContext = await observePermissionContext(env, 'automatic');
@@ -238,8 +242,9 @@ async function switchOn(env: Env, snapshot: NodesSnapshot, state: ClusterNode, t
     if (recorded.kind === 'failed') return warnIfFailed(env, recorded, `${node} was not switched on: `);
   }
 
+  // Even a failed attempt ends the proof of fencing for an online node, and only a working device can renew it.
   const attempt =
-    power?.kind === 'no-answer'
+    power.kind === 'no-answer' && !snapshot.ssconf.offlineNodes.includes(node)
       ? failure('no fence device answers for it')
       : await restorePower(env, permissionContext, name, POWER_ON_WAIT_MS);
   warnIfFailed(env, attempt, `${node} is not known to be switched on: `);

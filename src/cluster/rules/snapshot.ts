@@ -65,6 +65,8 @@ export interface NodeReturnFacts {
   readonly needs: NeededNodes | undefined;
   readonly causes: readonly OfflineCauseRecord[];
   readonly powerOns: readonly PowerOnRecord[];
+  /** The Pacemaker names of the nodes whose power-on is postponed, because no fence device answers. */
+  readonly withSilentDevices?: readonly string[];
   /** Whether the cluster has instances, its master is gone, and no member can take the role. */
   readonly needsMaster: boolean;
 }

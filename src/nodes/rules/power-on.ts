@@ -64,6 +64,10 @@ export function decidePowerOn(
   const obstacle = findReasonToStayOff(state, snapshot) ?? findClusterObstacle(plan);
   if (obstacle !== undefined) return { kind: 'blocked', text: `is not switched on: ${obstacle}` };
 
+  if (snapshot.returns?.withSilentDevices?.includes(state.pacemaker?.name ?? state.node)) {
+    return { kind: 'blocked', text: 'is not switched on until its fence device answers' };
+  }
+
   const because = findReasonToReturnAtOnce(state, snapshot) ?? 'nodes.on-return is readmit';
   return isRecoveryOver(state, snapshot, plan)
     ? { kind: 'power-on', text: `is switched on, because ${because}` }

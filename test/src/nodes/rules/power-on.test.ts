@@ -93,6 +93,7 @@ table('the node stays off', 'blocked', {
   'during a pause': { overrides: { kind: 'ok', value: { pauses: [PAUSE], liftedLimits: [] } } },
   'during its maintenance': { node: { offline: true, tags: ['ocf:maintenance:on'] } },
   'in maintenance mode': { maintenanceMode: true },
+  'while its fence device is silent': { returns: { ...needed().returns, withSilentDevices: ['b'] } },
   'after a gnt-ha fence that only a provisional record remembers': needed({
     cause: 'fenced-by-hand',
     serial: 0,
