@@ -60,6 +60,8 @@ export interface NeededNodes {
   readonly isRecovering: boolean;
   /** The nodes that were offline in Ganeti during the repair pass. */
   readonly offline: readonly string[];
+  /** The offline nodes that the repair pass did not know to be dead, and whose instances it left alone. */
+  readonly possiblyUp?: readonly string[];
 }
 
 /** An instance that is down, or whose repair has not ended. */

@@ -182,5 +182,10 @@ function isRecoveryOver(state: ClusterNode, snapshot: NodesSnapshot, plan: NodeP
   const isSettled = entry?.offline
     ? findOfflineCause(entry, snapshot) !== undefined
     : isPoweredOffByFencing(state);
-  return isSettled && haveFailoversEnded(snapshot);
+  return isSettled && haveFailoversEnded(snapshot) && !isFencingNewToRepairs(state, snapshot);
+}
+
+/** Whether an offline node was fenced after the last repair pass, so that its failovers have yet to begin. */
+function isFencingNewToRepairs(state: ClusterNode, { returns }: NodesSnapshot): boolean {
+  return isPoweredOffByFencing(state) && returns?.needs?.possiblyUp?.includes(state.node) === true;
 }

@@ -33,6 +33,7 @@ export function findNeededNodes(
 
   return {
     offline,
+    possiblyUp: offline.filter((node) => nodes.get(node)?.state !== 'dead'),
     isRecovering: absent.some(isBeingRecovered),
     nodes: [...instanceByNode].map(([node, instance]) => ({ node, instance })),
   };

@@ -72,6 +72,7 @@ table('no power-on is considered', undefined, {
 table('the power-on waits', 'wait', {
   'for the other failovers': needed({ isRecovering: true }),
   'for a repair pass that has seen the node offline': needed({ offline: [] }),
+  'for a repair pass that has seen the node dead': needed({ possiblyUp: ['b'] }),
   'until the node is marked offline': { node: {}, ...needed({ offline: [] }) },
   'for a job that changes the node': { jobs: ['OOB_COMMAND(b)'] },
   'until it is known who marked the node offline': needed({ serial: 6 }),

@@ -11,10 +11,11 @@ export function returnFactsOf({
   serial = 7,
   isNeeded = false,
   isRecovering = false,
+  possiblyUp = [] as readonly string[],
   offline = ['b'],
 } = {}): NodeReturnFacts {
   return {
-    needs: { nodes: isNeeded ? [{ node: 'b', instance: 'db' }] : [], isRecovering, offline },
+    needs: { nodes: isNeeded ? [{ node: 'b', instance: 'db' }] : [], isRecovering, offline, possiblyUp },
     causes: [{ node: 'b', cause, serial, job: 1 }],
     powerOns: [],
     needsMaster: false,
