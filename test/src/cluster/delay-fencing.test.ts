@@ -95,12 +95,23 @@ function withSlowNoded(env: Env): Env {
   };
 }
 
+/** Returns an `Env` in which Pacemaker lists no resource on h3, as for a node that it has never seen. */
+function withoutAgentOnH3(env: Env): Env {
+  return withOutput(env, 'crm_mon', (xml) =>
+    xml.includes('<current_dc') ? xml : xml.replaceAll(/<node name="h3"[^>]*\/>/g, ''),
+  );
+}
+
 const withSlowConnect = (env: Env) => withNetError(env, 'probeTcp', 'ETIMEDOUT');
 const withReadOnlyCib = (env: Env) => withoutProgram(env, 'crm_attribute');
 
 describe('a lost node is fenced at once, and nothing is recorded,', () => {
   const settings: Record<string, Setting> = {
     'if it is silent': { commands: SILENT },
+    'if a new DC does not expect it up, but still lists its agent': {
+      commands: SILENT,
+      shown: [showFencing({ expectedUp: false })],
+    },
     'if its address is unknown': { commands: ['remove-ssconf h1 master_node'] },
     'if it accepts no connection in time': { wrap: withSlowConnect },
     'if its first answer is slow': { wrap: withSlowNoded },
@@ -130,6 +141,7 @@ describe('a lost node keeps its power for the whole attempt', () => {
     'if it has been missing since a restart': {
       commands: SILENT,
       shown: [showFencing({ expectedUp: false })],
+      wrap: withoutAgentOnH3,
     },
     'if its wait began at a restart': { commands: SILENT, stored: { reason: 'restart' } },
     'if it has answered before, and is slow now': {
@@ -168,7 +180,10 @@ describe('a hold', () => {
   });
 
   it('is recorded and logged again when its reason changes', async () => {
-    const { log, record } = await attempt({ shown: [LOST, showFencing({ expectedUp: false })] });
+    const { log, record } = await attempt({
+      shown: [LOST, showFencing({ expectedUp: false })],
+      wrap: withoutAgentOnH3,
+    });
     assert.deepEqual([log.length, record?.reason], [2, 'boot']);
   });
 
