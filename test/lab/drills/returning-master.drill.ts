@@ -149,6 +149,9 @@ drill('with stonith-action=reboot a failed master is fenced once and rejoins', a
   const { lab } = scene;
   const victim = await masterOf(lab);
   await lab.exec(victim, ['pcs', 'property', 'set', 'stonith-action=reboot']);
+
+  // An IPMI reboot is "off" followed by "on", which the BMC of a killed host would otherwise refuse.
+  await lab.setBmcState({ keepsKilledHostsOff: false });
   const expected = await rebootedByFencing(scene, victim, () => delayBootUntilFailover(scene, victim));
   assert.notEqual(await lab.ganetiMaster(), victim, 'the master role moved');
   return { ...expected, isLabSpent: true };
