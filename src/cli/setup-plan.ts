@@ -33,11 +33,11 @@ import { planObserveOrArmedModeSwitch } from '../setup/rules/mode.ts';
 import { planNodeNameAttributes } from '../setup/rules/names.ts';
 import { mayTearDownCluster } from '../setup/rules/plan.ts';
 import { planNotificationReceivers } from '../setup/rules/receivers.ts';
-import { findMasterHostReport, listOnlineNodes, listQuorumWarningsForGroups } from '../setup/rules/remote.ts';
+import { listOnlineNodes, listQuorumWarningsForGroups } from '../setup/rules/remote.ts';
 import { addNewPropertyNamesToSteps, addNewPropertyNamesToXml } from '../setup/rules/renamed-properties.ts';
 import { planFileDistribution } from '../setup/rules/shared-files.ts';
 import { planClusterTagChanges } from '../setup/rules/tags.ts';
-import { formatWatchdogWarning, hasQuorumDevice } from '../setup/rules/watchdog.ts';
+import { formatWatchdogWarning, wantsQuorumDevice } from '../setup/rules/watchdog.ts';
 import { listNotificationTargets } from '../setup/settings.ts';
 import type { SetupRunWithMembershipPlan, TestedFenceDevices } from './setup-fencing.ts';
 import type { SetupPlan } from './setup-run.ts';
@@ -232,8 +232,8 @@ function printNotes(cluster: SetupRunWithMembershipPlan, foreign: readonly strin
 
 /** Prints the settings that stay off, and the node groups on which quorum depends. */
 function printWarnings({ facts, remote, settings, io }: SetupRunWithMembershipPlan): void {
-  const hasDevice = facts.qdevice ?? hasQuorumDevice(findMasterHostReport(facts)?.corosyncConf ?? '');
-  const warnings = [...settings.notes, ...listQuorumWarningsForGroups(facts, remote, hasDevice ? 1 : 0)];
+  const deviceVotes = wantsQuorumDevice(facts) ? 1 : 0;
+  const warnings = [...settings.notes, ...listQuorumWarningsForGroups(facts, remote, deviceVotes)];
   for (const text of warnings) io.print(`${text}\n`);
 }
 

@@ -70,9 +70,10 @@ async function prepareStop(env: Env): Promise<Attempt> {
   const writeQuorum = await checkQuorumForCibWrite(env);
   if (writeQuorum.kind !== 'ok') return synced;
 
+  const ownName = readOwnPacemakerName(env);
   const isMajorityLeft = hasMajorityOfNodes(
     writeQuorum.value,
-    ({ name, shutdown }) => !shutdown && !isSameNode(name, readOwnPacemakerName(env)),
+    ({ name, shutdown }) => !shutdown && !isSameNode(name, ownName),
   );
   if (isMajorityLeft) return synced;
 

@@ -1,31 +1,12 @@
 // Switches a fenced node on for `gnt-ha readmit` and `gnt-ha rehearse`, and waits for its boot.
 
 import { observePermissionContext } from '../cluster/permission-context.ts';
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Attempt } from '../env/attempt.ts';
 import { restorePower } from '../permissions/power.ts';
-import { buildWaitAndRetryResult, type NodeMaintenanceSession, repeatUntilDone } from './session.ts';
+import { type NodeMaintenanceSession, waitFor } from './session.ts';
 import { findWhyNodeIsUnavailable } from './steps.ts';
 
-/** The timeout of the waits that normally take seconds. */
-const STEP_TIMEOUT_MS = 180_000;
-
 const BOOT_TIMEOUT_MS = 25 * 60_000;
-
-/** Polls `findMissing` until it returns undefined. Until then, it returns a text to print while waiting. */
-export async function waitFor(
-  session: NodeMaintenanceSession,
-  findMissing: () => Promise<string | undefined>,
-  timeoutMs = STEP_TIMEOUT_MS,
-): Promise<Attempt> {
-  const { clock } = session.env;
-  const untilMs = clock.monotonic() + timeoutMs;
-
-  return await repeatUntilDone(session, async () => {
-    const missing = await findMissing();
-    if (missing === undefined) return DONE;
-    return clock.monotonic() < untilMs ? buildWaitAndRetryResult(missing) : failure(`Timed out: ${missing}`);
-  });
-}
 
 /** Has Pacemaker switch the node on. If the fence device cannot do that, the administrator is asked to. */
 export async function switchNodeOn(session: NodeMaintenanceSession, pacemakerName: string): Promise<Attempt> {

@@ -19,13 +19,14 @@ import { failBackInstancesToNode } from './bring-back.ts';
 import { closeNodeIncidents } from './end-incidents.ts';
 import { runMaintenance } from './maintain.ts';
 import { setNodeOnline } from './online.ts';
-import { switchNodeOn, waitFor, waitForBootAfterPowerOn } from './power-on.ts';
+import { switchNodeOn, waitForBootAfterPowerOn } from './power-on.ts';
 import { decideLeaveMaintenance } from './rules/steps.ts';
 import {
   applyChangeThroughLuxid,
   type NodeMaintenanceSession,
   observeMaintenancePermissions,
   queryNode,
+  waitFor,
   withMaintenanceLock,
 } from './session.ts';
 import { applyNodeMaintenanceStep, collectMaintenanceFacts } from './steps.ts';

@@ -270,3 +270,22 @@ function toAttempt(outcome: FinishedJobOutcome): Attempt {
   if (outcome.kind === 'success') return DONE;
   return failure(outcome.kind === 'failed' ? outcome.error : 'Ganeti no longer knows its job');
 }
+
+/** The timeout of the waits that normally take seconds. */
+const STEP_TIMEOUT_MS = 180_000;
+
+/** Polls `findMissing` until it returns undefined. Until then, it returns a text to print while waiting. */
+export async function waitFor(
+  session: NodeMaintenanceSession,
+  findMissing: () => Promise<string | undefined>,
+  timeoutMs = STEP_TIMEOUT_MS,
+): Promise<Attempt> {
+  const { clock } = session.env;
+  const untilMs = clock.monotonic() + timeoutMs;
+
+  return await repeatUntilDone(session, async () => {
+    const missing = await findMissing();
+    if (missing === undefined) return DONE;
+    return clock.monotonic() < untilMs ? buildWaitAndRetryResult(missing) : failure(`Timed out: ${missing}`);
+  });
+}

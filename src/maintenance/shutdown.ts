@@ -207,9 +207,7 @@ async function observeDeparture(shutdown: Shutdown): Promise<ShutdownFacts> {
 }
 
 function isBeingFenced(cluster: ClusterSnapshot, node: string): boolean {
-  return findNode(cluster, node).fencings.some(
-    ({ status, action }) => status === 'pending' && action !== 'on',
-  );
+  return findNode(cluster, node).fencings.some(({ status }) => status === 'pending');
 }
 
 /** Returns why Pacemaker cannot move any resource, or undefined if it can. */

@@ -61,6 +61,7 @@ const POWER_ON_WAIT_MS = 8_000;
  */
 const RECORD_AFTER_MS = 30 * 60_000;
 
+/** How long the membership must be unchanged before a shutdown or a manual fencing is recorded. */
 const SHUTDOWN_SETTLES_MS = 60_000;
 
 /**

@@ -525,7 +525,8 @@ async function publishCandidateAttribute(
 ): Promise<void> {
   const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
   const nodes = answer?.kind === 'ok' ? answer.value.nodes : [];
-  const ownNode = nodes.find(({ name }) => isSameNode(name, call.onNode ?? readOwnPacemakerName(env)));
+  const ownName = call.onNode ?? readOwnPacemakerName(env);
+  const ownNode = nodes.find(({ name }) => isSameNode(name, ownName));
   if (ownNode?.attributes[MASTER_CANDIDATE_ATTRIBUTE] === wanted) return;
 
   const written = await setLocalNodeAttribute(env, MASTER_CANDIDATE_ATTRIBUTE, wanted);

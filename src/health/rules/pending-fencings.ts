@@ -22,7 +22,7 @@ export function listPendingFencings(
   if (cluster.answer.kind !== 'ok' || !hasQuorum(cluster)) return [];
 
   const { nodes, fenceEvents } = cluster.answer.value;
-  const pending = fenceEvents.filter(({ status, action }) => status === 'pending' && action !== 'on');
+  const pending = fenceEvents.filter(({ status }) => status === 'pending');
   const problems: Problem[] = [];
 
   for (const { name, online, unclean } of nodes) {

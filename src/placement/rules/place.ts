@@ -247,7 +247,7 @@ interface Room extends TargetNode {
   readonly free: Resources | undefined;
   instances: number;
   /** Whether memory is reserved here for a guest that has yet to boot. */
-  isAwaited?: boolean;
+  hasReservedMemory?: boolean;
 }
 
 /** A possible node for an instance, and the soft rules that the instance would break there. */
@@ -284,7 +284,7 @@ class Placer {
     const room = this.#rooms.find(({ name }) => name === home);
     const original = this.#facts.layout?.instances.get(instance);
 
-    if (room?.isAwaited && room.free !== undefined && original?.adminState === 'up') {
+    if (room?.hasReservedMemory && room.free !== undefined && original?.adminState === 'up') {
       if (room.free.memory < original.memory) {
         return toNoPlace(`the memory of ${home} is reserved for an instance that is down`);
       }
@@ -449,7 +449,7 @@ class Placer {
   ): Resources {
     // Ganeti shrinks a migrating guest only to the target's free memory, which includes what we have reserved.
     const maxMemory = this.#facts.layout?.instances.get(instance)?.memory ?? need.memory;
-    const memory = move === 'live' && room?.isAwaited ? maxMemory : need.memory;
+    const memory = move === 'live' && room?.hasReservedMemory ? maxMemory : need.memory;
     return computeDemand(this.#facts, room?.name ?? '', instance, { ...need, memory });
   }
 
@@ -488,7 +488,7 @@ class Placer {
 /** Subtracts what an instance needs from the free resources of its chosen node. */
 function reserve({ room, demand }: Reservation, request: PlacementRequest): void {
   if (request.move !== 'none') room.instances += 1;
-  if (isBoot(request)) room.isAwaited = true;
+  if (isBoot(request)) room.hasReservedMemory = true;
   if (room.free === undefined) return;
 
   for (const resource of RESOURCES) room.free[resource] -= demand[resource];

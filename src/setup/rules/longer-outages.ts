@@ -1,12 +1,11 @@
-// The only cases in which a guest of an armed cluster stays down although Ganeti alone would run it.
+// The intended cases in which a guest of an armed cluster stays down although Ganeti alone would run it.
 //
-// docs/explanation/failures.md has the same table, and `npm run histories` checks that there is no other case.
+// docs/explanation/failures.md has the same table, and `npm run histories` fails for any other case.
 
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import type { DrbdHandlerSetupFacts } from './drbd.ts';
 import type { SetupFacts } from './facts.ts';
-import { findMasterHostReport } from './remote.ts';
-import { hasQuorumDevice, wantsWatchdog } from './watchdog.ts';
+import { wantsQuorumDevice, wantsWatchdog } from './watchdog.ts';
 
 /** A cluster that setup is about to arm. */
 export interface ClusterToArm {
@@ -24,7 +23,7 @@ export interface ClusterToArm {
 interface ArmingFacts {
   readonly hasDrbd: boolean;
   /** Whether the cluster has two members and no quorum device. */
-  readonly isPairWithoutArbiter: boolean;
+  readonly isPairWithoutQuorumDevice: boolean;
   readonly hasWatchdog: boolean;
   /** Whether a second device, such as a PDU, can fence a node whose BMC has no power. */
   readonly hasSecondDevice: boolean;
@@ -80,18 +79,15 @@ function describePulledPlug(facts: ArmingFacts): string | undefined {
   if (facts.hasWatchdog) return undefined;
 
   const cause = facts.hasSecondDevice ? 'if both devices fail' : 'if its BMC loses power too (a pulled plug)';
-  return facts.isPairWithoutArbiter && facts.hasDrbd
+  return facts.isPairWithoutQuorumDevice && facts.hasDrbd
     ? `${cause}, the DRBD guests of the HEALTHY node freeze until you run gnt-ha recover. A quorum device limits that to about 90 s`
     : `${cause}, its guests and any new master wait until you run gnt-ha recover`;
 }
 
 function collectArmingFacts({ facts, drbd, members, fencingMethods, tags }: ClusterToArm): ArmingFacts {
-  const hadArbiter = hasQuorumDevice(findMasterHostReport(facts)?.corosyncConf ?? '');
-  const hasArbiter = facts.qdevice === undefined ? hadArbiter : facts.qdevice !== false;
-
   return {
     hasDrbd: drbd.parameters?.isEnabled !== false,
-    isPairWithoutArbiter: members === 2 && !hasArbiter,
+    isPairWithoutQuorumDevice: members === 2 && !wantsQuorumDevice(facts),
     hasWatchdog: wantsWatchdog(facts),
     hasSecondDevice: fencingMethods > 1,
     powersOn: readSetting(tags, 'nodes.on-return') !== 'offline',

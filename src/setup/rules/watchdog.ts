@@ -67,6 +67,12 @@ export function hasQuorumDevice(conf: string): boolean {
   return readConfValue(parseConf(conf), 'quorum.device') !== undefined;
 }
 
+/** Whether the cluster will have a quorum device after this run of setup. */
+export function wantsQuorumDevice(facts: SetupFacts): boolean {
+  if (facts.qdevice !== undefined) return facts.qdevice !== false;
+  return hasQuorumDevice(findMasterHostReport(facts)?.corosyncConf ?? '');
+}
+
 /**
  * Returns how long Pacemaker must wait for a lost node to reset itself (`stonith-watchdog-timeout`).
  *
