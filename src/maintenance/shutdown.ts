@@ -13,18 +13,22 @@ import type { Attempt } from '../env/attempt.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { HOST_SHUTTING_DOWN_FILE } from '../env/paths.ts';
+import { runTool } from '../env/tools.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import { SHUTDOWN_ALLOWED_ATTRIBUTE, SHUTTING_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
+import { isFencingDelayActive, readFencingDelayRecords } from '../pacemaker/fencing-delays.ts';
 import { takeDeviceDown } from '../permissions/drbd.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { standByForShutdown } from '../permissions/nodes.ts';
+import { powerOffThisHost } from '../permissions/power.ts';
 import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import {
   decideWhetherShutdownMustWait,
+  isImmediatePowerOffDue,
   listDrbdMinorsSafeToDisconnect,
   type ShutdownFacts,
 } from './rules/shutdown.ts';
@@ -77,6 +81,7 @@ export async function prepareHostForShutdown(env: Env): Promise<void> {
 
   env.files.write(HOST_SHUTTING_DOWN_FILE, `${me.value}\n`);
   await handOver(env, ssconf, me.value);
+  await completeOwnFencing(env, ssconf, me.value);
   await leaveMirrors(env);
 }
 
@@ -103,6 +108,29 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
     id,
     migrationMs: readShutdownMigrationTimeoutMs(ssconf.clusterTags),
   });
+}
+
+/**
+ * Switches this host off at once if its fence device is trying to. An orderly shutdown would outlast the
+ * fencing, because Pacemaker's own stop waits for it. Only the device's answer proves that the host is off.
+ * Scenario: `a-shutdown-does-not-wait-while-its-node-is-being-fenced`.
+ */
+async function completeOwnFencing(env: Env, ssconf: Ssconf, me: string): Promise<void> {
+  const [cluster, jobs] = await Promise.all([
+    observeClusterForCli(env, ssconf.nodeList),
+    runTool(env, ['systemctl', 'list-jobs', '--no-legend', 'poweroff.target'], TIMEOUT_MS),
+  ]);
+  const delay = readFencingDelayRecords(env).get(findNode(cluster, me).pacemaker?.name ?? '');
+  const isDue = isImmediatePowerOffDue({
+    isBeingFenced: isBeingFenced(cluster, me),
+    isFencingDelayed: isFencingDelayActive(delay, env.clock.now()),
+    isPoweringOff: jobs.kind === 'ok' && jobs.value.includes('poweroff.target'),
+  });
+  if (!isDue) return;
+
+  env.log('warning', 'this node switches itself off, so that its fencing succeeds');
+  const off = await powerOffThisHost(env, readPermissionContextFromTags(env));
+  if (off.kind === 'failed') env.log('warning', `this shutdown may outlast the fencing: ${off.message}`);
 }
 
 /**

@@ -5,7 +5,12 @@ import type { Env } from '../env/env.ts';
 import { powerCycleHost } from '../ganeti/changes/noded.ts';
 import type { HypervisorSettings } from '../ganeti/guest-config.ts';
 import type { NodedEndpoint } from '../ganeti/noded.ts';
-import { cancelCorosyncWaitForAll, confirmPowerOff, switchPower } from '../pacemaker/changes/power.ts';
+import {
+  cancelCorosyncWaitForAll,
+  confirmPowerOff,
+  cutOwnPower,
+  switchPower,
+} from '../pacemaker/changes/power.ts';
 import { runIfAllowed } from './guard.ts';
 import {
   addFencingTargetConditions,
@@ -35,6 +40,14 @@ export function cutPower(
   return runIfAllowed(env, addFencingTargetConditions(permissionContext, target), action, () =>
     switchPower(env, target.name, 'off', requester, timeoutMs),
   );
+}
+
+/** Switches this host off without the rest of its shutdown. Call it only while the host is being fenced. */
+export function powerOffThisHost(
+  env: Env,
+  permissionContext: PermissionContextFor<'go-down'>,
+): Promise<Attempt> {
+  return runIfAllowed(env, permissionContext, 'go-down', () => cutOwnPower(env));
 }
 
 /**

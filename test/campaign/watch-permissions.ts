@@ -27,7 +27,7 @@ const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {
   'configure-pacemaker': /^run crm_attribute --name=maintenance-mode --update/,
   'try-queue': /^opcode .*"gnt-ha-check"/,
   'drain-queue': /^luxid .*"SetDrainFlag".*true/,
-  'go-down': /^run crm_attribute .*--lifetime=reboot --name=standby/,
+  'go-down': /^run (crm_attribute .*--lifetime=reboot --name=standby|poweroff )/,
   'power-on': /^run stonith_admin --unfence/,
   'mark-offline': /^opcode .*NODE_SET_PARAMS.*"offline":true/,
   'power-job': /^opcode .*"OP_OOB_COMMAND"/,

@@ -61,6 +61,18 @@ export function decideWhetherShutdownMustWait({
 }
 
 /**
+ * Whether a node skips the rest of its shutdown, so that its fencing succeeds. A delayed fencing may never
+ * happen, and a reboot must stay a reboot, because a broken BMC could not switch the node on again.
+ */
+export function isImmediatePowerOffDue(facts: {
+  readonly isBeingFenced: boolean;
+  readonly isFencingDelayed: boolean;
+  readonly isPoweringOff: boolean;
+}): boolean {
+  return facts.isBeingFenced && !facts.isFencingDelayed && facts.isPoweringOff;
+}
+
+/**
  * Returns the local DRBD secondaries that are safe to disconnect before a shutdown.
  *
  * The primary's disk must be UpToDate. Otherwise its guest depends on the copy on this node.

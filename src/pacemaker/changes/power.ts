@@ -1,4 +1,4 @@
-// Has Pacemaker switch a node off or on, and tells Pacemaker or Corosync that a node is off.
+// Switches a node off or on, and tells Pacemaker or Corosync that a node is off.
 
 import { type Attempt, DONE, discardResultValue, failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
@@ -19,6 +19,13 @@ export async function switchPower(
   timeoutMs = POWER_TIMEOUT_MS,
 ): Promise<Attempt> {
   return await askFencer(env, [power === 'on' ? '--unfence' : '--fence', node], requester, timeoutMs);
+}
+
+const OWN_POWER_TIMEOUT_MS = 10_000;
+
+/** Switches this host off like a power cut. The disks are not synced, because lost storage would block that. */
+export async function cutOwnPower(env: Env): Promise<Attempt> {
+  return discardResultValue(await runTool(env, ['poweroff', '--force', '--no-sync'], OWN_POWER_TIMEOUT_MS));
 }
 
 const CONFIRM_TIMEOUT_MS = 30_000;

@@ -5,6 +5,7 @@ import { waitForResources } from '../configure.ts';
 import { addPowerStrips, addWatchdogs, pullPlug, runSetupWithOptions } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
+import { readTimeline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndReadmit } from './drill-lab.ts';
 import { guestDrillsOn, readStatusText, waitForStatus } from './guest-drills.ts';
@@ -45,6 +46,33 @@ drill(
     assert.ok(!(await lab.hostsOn()).includes(master));
     await client.waitUntilHeard('shop', { timeoutMs: 300_000 });
     await bootAndReadmit(lab, master);
+    return { fenced: [master], offlined: [master] };
+  },
+);
+
+drill(
+  'a master whose BMC only presses the power button is fenced',
+  { shop: 'master' },
+  async ({ lab, client, master, second }) => {
+    const countRequests = () => readTimeline(lab).filter(({ event }) => event === 'bmc-asked').length;
+    const earlierRequests = countRequests();
+    const pressButton = async (): Promise<void> => {
+      await lab.waitFor('the request to the BMC', async () => countRequests() > earlierRequests, 120_000);
+      await lab.shutdown(master);
+    };
+
+    await lab.setBmcState({ isOffSoft: true });
+    await Promise.all([
+      lab.exec(second, ['gnt-ha', 'fence', '--yes', master], { timeoutMs: 240_000 }),
+      pressButton(),
+    ]);
+    await lab.setBmcState({ isOffSoft: false });
+    await client.waitUntilHeard('shop', { timeoutMs: 300_000 });
+
+    await bootAndReadmit(lab, master);
+    const { stdout: log } = await lab.exec(master, 'journalctl --identifier ganeti-shutdown');
+    assert.match(log, /this node goes down: it is being fenced/);
+    assert.doesNotMatch(log, /the shutdown waits|may outlast/);
     return { fenced: [master], offlined: [master] };
   },
 );

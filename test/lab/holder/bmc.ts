@@ -105,10 +105,15 @@ export class Bmc {
       return 'error this BMC was told to fail';
     }
 
+    if (action === 'off') await this.#awaitSoftOff(host);
     if (action !== 'on') await this.#power.switchOff(host);
     if (action !== 'off') await this.#power.boot(host);
     this.#power.note(host, 'bmc-done', action);
     return 'ok';
+  }
+
+  async #awaitSoftOff(host: string): Promise<void> {
+    while (this.state.isOffSoft && this.#power.isOn(host)) await sleep(100);
   }
 }
 

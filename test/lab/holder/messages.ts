@@ -9,6 +9,8 @@ export interface BmcState {
   readonly dead: readonly string[];
   /** The hosts whose BMC reports "off" over IPMI, whatever their power is. */
   readonly saysOff: readonly string[];
+  /** Whether "off" cuts no power, but waits for the host to shut down. The drill presses the power button. */
+  readonly isOffSoft?: boolean;
   /** Whether a killed host stands for broken hardware, which its BMC cannot switch on again. */
   readonly keepsKilledHostsOff?: boolean;
 }

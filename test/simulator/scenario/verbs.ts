@@ -6,6 +6,7 @@ import type { SimGaneti } from '../ganeti/administrator.ts';
 import { RAPI_BOUND_FILE } from '../ganeti/daemons.ts';
 import { BROKEN_MAINTD_FILE } from '../ganeti/ganeti.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
+import { exited } from '../pacemaker/crm-tools.ts';
 import type { SimHost } from '../world/world.ts';
 import {
   checkName,
@@ -124,7 +125,18 @@ function powerOffBySystemd({ world, ganeti, pacemaker }: SimCluster, host: SimHo
     vars: {},
     timeoutMs: 27 * 60_000,
     run: async (env) => {
-      await prepareHostForShutdown({ ...env, log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`) });
+      const run: typeof env.run = async (command) => {
+        if (command.args.includes('list-jobs')) return exited(0, '512 poweroff.target start waiting\n');
+        if (command.program !== 'poweroff') return await env.run(command);
+
+        world.powerOff(host);
+        return await new Promise(() => undefined);
+      };
+      await prepareHostForShutdown({
+        ...env,
+        run,
+        log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`),
+      });
       if (delayMs > 0) await env.clock.sleep(delayMs);
 
       for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const) {

@@ -101,6 +101,7 @@ const ACTIONS: Readonly<
     'person',
   ],
   stopPreviousMaster: [(given) => master.stopPreviousMaster(NODED, given)],
+  powerOffThisHost: [(given) => power.powerOffThisHost(env, given)],
   standByForShutdown: [(given) => nodes.standByForShutdown(env, given, 'h2')],
   completeMigration: [(given) => nodes.completeMigration(NODED, NODED, given, guest)],
   removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],

@@ -1,9 +1,12 @@
-// Tests which DRBD devices a node gives up before it goes down.
+// Tests which DRBD devices a node gives up before it goes down, and when it skips its shutdown.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseDevices } from '../../../../src/drbd/rules/device.ts';
-import { listDrbdMinorsSafeToDisconnect } from '../../../../src/maintenance/rules/shutdown.ts';
+import {
+  isImmediatePowerOffDue,
+  listDrbdMinorsSafeToDisconnect,
+} from '../../../../src/maintenance/rules/shutdown.ts';
 
 test('a node that goes down leaves a mirror only if the guest runs elsewhere, on a good disk', () => {
   const procDrbd = `version: 8.4.11 (api:1/proto:86-101)
@@ -18,4 +21,13 @@ test('a node that goes down leaves a mirror only if the guest runs elsewhere, on
 12: cs:SyncTarget ro:Secondary/Primary ds:Inconsistent/UpToDate C r-----
 `;
   assert.deepEqual(listDrbdMinorsSafeToDisconnect(parseDevices(procDrbd)), [0, 12]);
+});
+
+test('a node skips its shutdown only for a fencing that is not delayed, and never skips a reboot', () => {
+  const fenced = { isBeingFenced: true, isFencingDelayed: false, isPoweringOff: true };
+  assert.equal(isImmediatePowerOffDue(fenced), true);
+
+  for (const change of [{ isBeingFenced: false }, { isFencingDelayed: true }, { isPoweringOff: false }]) {
+    assert.equal(isImmediatePowerOffDue({ ...fenced, ...change }), false);
+  }
 });
