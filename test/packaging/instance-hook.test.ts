@@ -5,11 +5,9 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   GANETI_DATA_DIR,
   HOST_SHUTTING_DOWN_FILE,
-  HUNG_GATE_MARKER_FILE,
   INSTANCES_NEEDING_START_CHECK_FILE,
   LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
@@ -352,23 +350,14 @@ describe('the hook', () => {
     assert.equal(runScript(prepare({ ...FAILOVER, files })), 1);
   });
 
-  it('skips the check only while the binary itself is known to hang', { timeout: 60_000 }, async (t) => {
+  it('gives the next check its full time after a timeout', () => {
     // The exit code 137 stands for a timeout.
     const call = prepare(START);
-    const refusesSlowly = '[ "$1" = ganeti-hook ] && exit 65; exit 137';
-    script(BINARY, refusesSlowly);
-    assert.equal(runScript(call), 1);
-
     script(BINARY, 'exit 137');
     assert.equal(runScript(call), 0);
-    while (!existsSync(root + HUNG_GATE_MARKER_FILE)) await sleep(20, undefined, { signal: t.signal });
 
-    script(BINARY, 'exit 65');
+    script(BINARY, '[ "$1" = ganeti-hook ] && exit 65; exit 137');
     assert.equal(runScript(call), 1);
-    assert.equal(existsSync(root + HUNG_GATE_MARKER_FILE), false);
-
-    script(BINARY, refusesSlowly);
-    assert.equal(runScript(prepare({ ...START, files: { [HUNG_GATE_MARKER_FILE]: '' } })), 0);
   });
 
   it('calls the binary on a node without jobs only while that node goes down', () => {

@@ -142,7 +142,6 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.GUESTS_LAST_SEEN_FILE,
       paths.INSTANCES_NEEDING_START_CHECK_FILE,
       paths.LAST_MIGRATION_TIMES_DIR,
-      paths.HUNG_GATE_MARKER_FILE,
     ],
     ['Current problems and when they began.', paths.REPORTED_PROBLEMS_DIR, paths.PROBLEM_TIMESTAMPS_FILE],
     ['Results of the last readiness check.', paths.CHECK_RESULT_FILE, paths.LAST_GNT_CLUSTER_SMOKE_TEST_FILE],
