@@ -3,7 +3,8 @@
 import { askPeersAboutMaster, readOwnConfigSerial } from '../cluster/peers.ts';
 import { isMasterMissingFromCandidates } from '../cluster/rules/config-forks.ts';
 import { findPacemakerNode } from '../cluster/rules/node.ts';
-import { listReportedMasters } from '../cluster/rules/votes.ts';
+import { type ClusterSnapshot, findNodesWithState, hasQuorum } from '../cluster/rules/snapshot.ts';
+import { excludeNodes, listReportedMasters, type PeerReplies } from '../cluster/rules/votes.ts';
 import { readOwnNodeInfo } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
@@ -24,6 +25,7 @@ import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import { isMasterRoleStarting, markConfigOutdated, readMasterRoleRunState } from '../state/run-state.ts';
 import {
   type FollowMasterTrigger,
+  findUnknownSuccessor,
   type MasterRoleHolder,
   mustFollowPacemakersMaster,
 } from './rules/follow.ts';
@@ -50,6 +52,51 @@ export async function followPacemakersMaster(
     return false;
   }
 
+  return await yieldTo(env, self, holder.node, holder);
+}
+
+/**
+ * Makes this node yield to the successor of a dead master, if that successor cannot claim this node's vote (see
+ * `findUnknownSuccessor`). Nothing is asked while all members are known here as candidates.
+ *
+ * @returns Whether the name was changed and no master daemon is left.
+ */
+export async function followUnknownSuccessor(
+  env: Env,
+  self: OwnNodeIdentity,
+  cluster: ClusterSnapshot,
+): Promise<boolean> {
+  const { me, ssconf } = self;
+  const nodes = excludeNodes([...findNodesWithState(cluster, 'member')], me);
+  const gone = cluster.states
+    .filter(({ pacemaker }) => pacemaker?.online === false && !pacemaker.unclean && !pacemaker.pending)
+    .map(({ node }) => node);
+
+  const hasUnknownMember = excludeNodes(nodes, ...ssconf.masterCandidates).length > 0;
+  const mayRoleBeVacant = gone.length > 0 && !nodes.includes(ssconf.masterNode);
+  if (!hasQuorum(cluster) || !hasUnknownMember || !mayRoleBeVacant) {
+    return false;
+  }
+
+  const replies = await askPeersAboutMaster(env, ssconf, [
+    { ask: 'confd', nodes },
+    { ask: 'role', nodes, of: me },
+  ]);
+  const successor = findUnknownSuccessor(self, { ...replies, mySerial: readOwnConfigSerial(env), gone });
+  if (successor === undefined) {
+    return false;
+  }
+
+  return await yieldTo(env, self, successor, replies);
+}
+
+/** Names `master` in the local ssconf and stops the local master daemons, unless this node has the role. */
+async function yieldTo(
+  env: Env,
+  self: OwnNodeIdentity,
+  master: string,
+  { peerAnswers }: PeerReplies,
+): Promise<boolean> {
   const hasRole = readMasterRoleRunState(env) === 'started' || isMasterRoleStarting(env);
   const hasNameChanged = readMasterNode(env.files).value !== self.ssconf.masterNode;
   if (hasRole || hasNameChanged) {
@@ -58,21 +105,21 @@ export async function followPacemakersMaster(
 
   // Mark the local configuration as outdated even if its serial is the higher one, so that this node does not
   // take over with it when the current master fails.
-  const holderSerial = listReportedMasters(holder.peerAnswers)[0]?.serial ?? 0;
-  markConfigOutdated(env, Math.max(holderSerial, (readOwnConfigSerial(env) ?? 0) + 1));
+  const serials = listReportedMasters(peerAnswers).map(({ serial }) => serial);
+  markConfigOutdated(env, Math.max(...serials, (readOwnConfigSerial(env) ?? 0) + 1));
 
   const wasMaster = self.ssconf.masterNode === self.me;
   const followed = await acceptOtherNodeAsMaster(env, readPermissionContextFromTags(env), {
-    master: holder.node,
+    master,
     wasMaster,
   });
   if (followed.kind === 'failed') {
-    const text = `${holder.node} is the master, but this node could not give way to it: ${followed.message}`;
+    const text = `${master} is the master, but this node could not give way to it: ${followed.message}`;
     logAndStoreOneTimeProblem(env, { code: Reason.masterDaemonsNotStopped, text });
     return false;
   }
 
-  env.log('warning', `this node now names ${holder.node} as master, in place of ${self.ssconf.masterNode}`);
+  env.log('warning', `this node now names ${master} as master, in place of ${self.ssconf.masterNode}`);
   return true;
 }
 

@@ -34,7 +34,11 @@ import { shortenUdpTimeoutForFencedHosts } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf, type SsconfResult } from '../ganeti/ssconf.ts';
 import { ensureGanetiDefaultsBlock } from '../master/defaults.ts';
-import { followPacemakersMaster, updateYieldedToMasterAttribute } from '../master/follow.ts';
+import {
+  followPacemakersMaster,
+  followUnknownSuccessor,
+  updateYieldedToMasterAttribute,
+} from '../master/follow.ts';
 import { disableNoVotingMode, mayControlMasterDaemons, updateNoVotingMode } from '../master/no-voting.ts';
 import { gatherRoleFactsAndDecide } from '../master/observe.ts';
 import { type BrokenDaemon, findBrokenDaemon, findLastingFault } from '../master/probe-faults.ts';
@@ -163,7 +167,7 @@ async function runBoundedPass(
 
   const [report] = await Promise.all([runFullPass(pass), disconnecting]);
   const { reasons, needsRecheck, cluster } = report;
-  await updateYieldedToMasterAttribute(env, pass, cluster && findNode(cluster, me.value).pacemaker);
+  await yieldAndAnnounce(pass, cluster);
 
   // Disconnect DRBD from all fenced nodes, because a notification names only one of two that were fenced
   // together.
@@ -198,6 +202,19 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
 
   await followPacemakersMaster(env, pass, isJoining ? 'join' : 'routine');
   return { ...pass, ssconf: readSsconf(env.files).value ?? ssconf };
+}
+
+/** Yields to a successor that this node would block, and announces in Pacemaker whether this node has yielded. */
+async function yieldAndAnnounce(pass: NodePass, cluster: ClusterSnapshot | undefined): Promise<void> {
+  const { env, me, trigger } = pass;
+  let { ssconf } = pass;
+
+  if (cluster !== undefined && trigger !== 'notify' && readMasterRoleRunState(env) !== 'started') {
+    const hasYielded = await followUnknownSuccessor(env, pass, cluster);
+    if (hasYielded) ssconf = readSsconf(env.files).value ?? ssconf;
+  }
+
+  await updateYieldedToMasterAttribute(env, { me, ssconf }, cluster && findNode(cluster, me).pacemaker);
 }
 
 /**

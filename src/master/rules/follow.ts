@@ -5,7 +5,11 @@
 // wins.
 
 import { isMasterMissingFromCandidates } from '../../cluster/rules/config-forks.ts';
-import { listReportedMasters, type PeerReplies } from '../../cluster/rules/votes.ts';
+import {
+  listReportedMasters,
+  type PeerReplies,
+  type PeerRepliesWithOwnSerial,
+} from '../../cluster/rules/votes.ts';
 import type { OwnNodeIdentity } from './role.ts';
 
 /**
@@ -65,4 +69,32 @@ export function mustFollowPacemakersMaster(
 
   // Scenario: `a-manual-failover-in-maintenance-mode-is-not-undone-by-a-probe`.
   return holder.isMonitored && isNodedUp && (isRival || getsNoUpdates);
+}
+
+/** What a node knows about the cluster while the master role runs nowhere. */
+export interface VacantRoleFacts extends Omit<PeerRepliesWithOwnSerial, 'noded'> {
+  /** The nodes that Pacemaker has fenced, or that have left cleanly. */
+  readonly gone: readonly string[];
+}
+
+/**
+ * Returns the node that is to succeed a dead master, if this node stands in its way.
+ *
+ * A node that became a candidate while this node was offline is unknown to the local noded, and so cannot claim
+ * this node's vote. This node then yields by itself. It does so only if the newer configuration comes from a
+ * master that it would have accepted, which is not the case after a fork.
+ * Scenario: `an-offline-node-yields-to-a-candidate-that-it-does-not-know`.
+ */
+export function findUnknownSuccessor(
+  { me, ssconf }: OwnNodeIdentity,
+  { peerAnswers, role, mySerial = 0, gone }: VacantRoleFacts,
+): string | undefined {
+  const [newest] = listReportedMasters(peerAnswers).toSorted((left, right) => right.serial - left.serial);
+  if (newest === undefined || ssconf.masterCandidates.includes(newest.peer)) return undefined;
+
+  const isOutdated = role.value?.role === 'offline' && newest.serial > mySerial;
+  const isOfAcceptedMaster = ssconf.masterCandidates.includes(newest.master);
+  const isOwnMasterGone = ssconf.masterNode === me || gone.includes(ssconf.masterNode);
+  const isRoleVacant = isOwnMasterGone && gone.includes(newest.master);
+  return isOutdated && isOfAcceptedMaster && isRoleVacant ? newest.peer : undefined;
 }

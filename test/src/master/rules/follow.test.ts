@@ -6,8 +6,10 @@ import type { MasterNameAnswer } from '../../../../src/ganeti/noded.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import {
   type FollowMasterTrigger,
+  findUnknownSuccessor,
   type MasterRoleHolder,
   mustFollowPacemakersMaster,
+  type VacantRoleFacts,
 } from '../../../../src/master/rules/follow.ts';
 import { snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 
@@ -79,5 +81,37 @@ for (const [title, files, holder, expected] of CASES) {
     const follows = (occasion: FollowMasterTrigger) =>
       mustFollowPacemakersMaster({ me: 'a', ssconf }, { ...WORKING, ...holder }, occasion);
     assert.deepEqual(OCCASIONS.filter(follows), expected);
+  });
+}
+
+/** `c` has a newer configuration from the dead master `b`, in which `a` is offline. */
+const VACANT: VacantRoleFacts = {
+  peerAnswers: [
+    { peer: 'd', report: { kind: 'answered', master: 'a', serial: 4 } },
+    { peer: 'c', report: { kind: 'answered', master: 'b', serial: 6 } },
+  ],
+  ...OFFLINE,
+  mySerial: 5,
+  gone: ['b'],
+};
+
+const SUCCESSOR_CASES: readonly (readonly [string, Partial<Ssconf>, Partial<VacantRoleFacts>, string?])[] = [
+  ['an old master yields to a successor that it does not know', {}, {}, 'c'],
+  ['a node that names the dead master yields', { masterNode: 'b' }, {}, 'c'],
+  ['a node without a configuration yields', { masterNode: 'b' }, { mySerial: undefined }, 'c'],
+  ['a node whose own master may be alive does not yield', { masterNode: 'd' }, {}],
+  ['no node yields while the newer master may be alive', {}, { gone: ['d'] }],
+  ['a known successor is left to claim the vote', { masterCandidates: ['a', 'b', 'c'] }, {}],
+  ['no node yields to the other side of a fork', { masterCandidates: ['a'] }, {}],
+  ['no node yields to a configuration that is not newer', {}, { mySerial: 6 }],
+  ['a node that is online there does not yield', {}, { role: WORKING.role }],
+  ['a node whose role there is unknown does not yield', {}, { role: { kind: 'unknown', reason: 'silent' } }],
+  ['no node yields without an answer', {}, { peerAnswers: [] }],
+];
+
+for (const [sentence, own, changes, expected] of SUCCESSOR_CASES) {
+  test(sentence, () => {
+    const ssconf = { ...snapshotOf().ssconf, masterNode: 'a', masterCandidates: ['a', 'b'], ...own };
+    assert.equal(findUnknownSuccessor({ me: 'a', ssconf }, { ...VACANT, ...changes }), expected);
   });
 }
