@@ -48,11 +48,6 @@ export const EXCEPTIONS: readonly Exception[] = [
     applies: (outage) => needsNode(outage, (host) => isOffAgain(outage.run, host)),
   },
   {
-    name: 'offlineLimit',
-    example: { cluster: '3-readmitting', history: 'drop-out-and-lose-master h1' },
-    applies: waitsForOfflineLimit,
-  },
-  {
     name: 'administrator',
     example: { cluster: '3-armed', history: 'cut h2, heal h2 1m, boot h2 2m, shutdown h3' },
     applies: isHeldByAdministrator,
@@ -111,8 +106,13 @@ function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => bo
 /** Whether the guest is down, and every node with Ganeti's current configuration is dead. */
 function lacksConfiguration({ run, alone, guest }: Case): boolean {
   const { world, ganeti } = run.sim;
-  const { serial_no: serial } = ganeti.validConfig();
-  const holders = world.hosts.filter(({ name }) => ganeti.configOf(name)?.serial_no === serial);
+  const current = ganeti.validConfig();
+
+  // After a fork, the configurations of two masters can have the same serial.
+  const holders = world.hosts.filter(({ name }) => {
+    const copy = ganeti.configOf(name);
+    return copy?.serial_no === current.serial_no && copy.cluster.master_node === current.cluster.master_node;
+  });
 
   const hasMaster = ganeti.hostsWithLuxid().length > 0;
   return guest.runsOn.length === 0 && !hasMaster && holders.every((host) => isOffInBoth(alone, host));
@@ -129,23 +129,6 @@ function waitsForFencing({ run, guest }: Case): boolean {
     ganeti.hostsWithLuxid().length === 0 ||
     unfenced.some(({ ganetiName }) => ganetiName === guest.entry.primary_node)
   );
-}
-
-/** The window of the offline limit and its cooldown together. */
-const OFFLINE_LIMIT_MS = 20 * 60_000;
-
-/** Whether the guest's node is dead but still online, after as many others were marked offline as the limit allows. */
-function waitsForOfflineLimit({ run, alone, guest }: Case): boolean {
-  const { world, ganeti } = run.sim;
-  const node = world.host(guest.entry.primary_node);
-  if (node === undefined || ganeti.isOffline(node.name)) return false;
-  if (!isOffInBoth(alone, node) && !isOutside(run, node)) return false;
-
-  const recent = world.lines.filter(({ ms }) => ms > run.nowMs - OFFLINE_LIMIT_MS);
-  const marked = world.hosts.filter(
-    (other) => other !== node && recent.some(({ text }) => text === `offline: ${other.ganetiName}`),
-  );
-  return marked.length >= Math.max(1, Math.ceil(world.hosts.length / 2) - 1);
 }
 
 /** Whether the guest is down during a pause, or waits for a node that the administrator has shut down or fenced. */

@@ -79,7 +79,7 @@ export const SETTINGS = {
     type: 'text',
     pattern: /^\d{1,4}(?:\/[1-9]\d{0,3})?$/,
     expected: 'a count such as 2 or a fraction such as 1/3',
-    unset: 'fewer than half of the nodes, but at least one',
+    unset: 'fewer than half of the nodes, but at least one; nodes that have rejoined do not count',
     description: 'How many nodes may be marked offline within ten minutes.',
   },
   'nodes.cooldown': {

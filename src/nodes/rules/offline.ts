@@ -436,8 +436,16 @@ export function computeOfflineLimit({ limit, knownNodes }: MarkOfflineFacts): nu
 /**
  * Returns the nodes that count against the offline limit: marked offline within its time window, and still
  * offline or about to be.
+ *
+ * The default limit only keeps half of the nodes from being given up while they are missing. A node that has
+ * rejoined does not count there, because the wait would prolong an outage without protecting any data.
+ * Scenario: `the-default-limit-does-not-count-a-node-that-has-rejoined`.
  */
 export function listNodesCountedAgainstLimit(input: MarkOfflineFacts): readonly string[] {
   const offlineOrPending = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
-  return listRecentlyOfflinedNodes(input.recentOfflinings, offlineOrPending, input.nowMs);
+  const recent = listRecentlyOfflinedNodes(input.recentOfflinings, offlineOrPending, input.nowMs);
+  if (input.limit !== undefined) return recent;
+
+  const members = input.states.filter(({ state }) => state === 'member').map(({ node }) => node);
+  return recent.filter((node) => !members.includes(node));
 }

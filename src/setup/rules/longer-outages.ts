@@ -60,13 +60,10 @@ export const LONGER_OUTAGES = {
         ? 'after a hardware fault or a second fencing in one day, it waits for you'
         : 'with these settings, each fenced node waits for you',
   },
-  offlineLimit: {
-    title: 'Too many nodes fail in a row',
-    describeCost: () => 'further failovers wait for the offline limit',
-  },
   administrator: {
     title: 'You have intervened',
-    describeCost: () => 'nothing overrides a pause, or your shutdown or fencing of a node',
+    describeCost: () =>
+      'nothing overrides a pause, your offline limit, or your shutdown or fencing of a node',
   },
 } as const satisfies Readonly<Record<string, LongerOutage>>;
 

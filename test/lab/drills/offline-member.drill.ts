@@ -9,11 +9,9 @@ import { guestDrillsOn, runWatcher, waitForStatus } from './guest-drills.ts';
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
 drill(
-  'the master is replaced beside a node that is back but offline, as status has predicted',
+  'the master is replaced beside a node that is back but offline, as status has predicted, and so is its successor',
   { shop: 'master' },
   async ({ lab, client, mark, master, second, third }) => {
-    // The default limit would postpone the second failover for ten minutes.
-    await lab.exec(master, 'gnt-cluster add-tags ocf:node-offline:max:2');
     await lab.kill(third);
     await waitForOffline(lab, third, mark.since, 120_000);
     await bootAndWait(lab, third);
@@ -26,8 +24,18 @@ drill(
 
     await bootAndWait(lab, master);
     await runWatcher(lab, master);
-    const failed = [third, master];
-    await readmit(lab, ...failed);
-    return { fenced: failed, offlined: failed, limit: { kind: 'count', count: 2 }, isLabSpent: true };
+
+    // The first master still has the third node as offline, and rejects its certificate.
+    await lab.exec(second, ['gnt-ha', 'readmit', third], { timeoutMs: 400_000 });
+    await lab.kill(second);
+    await client.waitUntilHeard('shop', { on: third, timeoutMs: 300_000 });
+
+    await bootAndWait(lab, second);
+    await runWatcher(lab, second);
+    await lab.exec(master, ['gnt-ha', 'readmit', master]);
+    await readmit(lab, master, second);
+
+    const failed = [third, master, second];
+    return { fenced: failed, offlined: failed, isLabSpent: true };
   },
 );

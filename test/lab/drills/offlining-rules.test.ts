@@ -57,6 +57,10 @@ function withEvents(...added: readonly LabEvent[]): OffliningRecord {
   return { ...JUSTIFIED, events: [...JUSTIFIED.events, ...added].sort((a, b) => a.t - b.t) };
 }
 
+const REJOINED = [...andMarked('h2', 60).events, watch(40, 'h1', 'membership', 'h3 member')].sort(
+  (a, b) => a.t - b.t,
+);
+
 const SECOND = 'job 8 marked h2 offline beyond the limit: 1 of 1 were before it';
 
 /** What happened, the record, and the expected messages. */
@@ -145,6 +149,12 @@ const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
     withEvents(watch(10, 'h1', 'quorum', 'lost'), watch(12, 'h1', 'quorum', 'acquired')),
   ],
   ['a second of three was marked', andMarked('h2', 60), SECOND],
+  ['a second was marked after the first had rejoined', andMarked('h2', 60, { events: REJOINED })],
+  [
+    'the first had rejoined, but a limit of one is set',
+    andMarked('h2', 60, { events: REJOINED, limit: { kind: 'count', count: 1 } }),
+    SECOND,
+  ],
   ['a second of three was released', andMarked('h2', 60, { released: ['h2'] })],
   ['another than the second was released', andMarked('h2', 60, { released: ['h1'] }), SECOND],
   ['a second of five was marked', andMarked('h2', 60, { hosts: ['h1', 'h2', 'h3', 'h4', 'h5'] })],
