@@ -43,6 +43,11 @@ export const EXCEPTIONS: readonly Exception[] = [
       needsNode(outage, (host) => isOffInBoth(outage.alone, host)) || lacksConfiguration(outage),
   },
   {
+    name: 'fork',
+    example: { cluster: '2-quorum-device', history: 'power-off h2 1m, power-off h1 1m, boot h2 3m, boot h1' },
+    applies: (outage) => needsNode(outage, (host) => isForked(outage.run, host)),
+  },
+  {
     name: 'fencedAgain',
     example: { cluster: '5-armed', history: 'restart-switch h2, restart-switch h2' },
     applies: (outage) => needsNode(outage, (host) => isOffAgain(outage.run, host)),
@@ -84,6 +89,27 @@ function isFencedByHand({ fencedByHand, sim }: Run, { name }: SimHost): boolean 
   return fencedByHand.has(name) && sim.ganeti.isOffline(name);
 }
 
+/** Whether the configurations of this host and of the working master have each other's node marked offline. */
+function isForked({ sim: { ganeti } }: Run, { on, name }: SimHost): boolean {
+  const nodesThere = Object.values(ganeti.configOf(name)?.nodes ?? {});
+  const isMasterOfflineThere = ganeti
+    .hostsWithLuxid()
+    .some(({ ganetiName }) => nodesThere.some((node) => node.name === ganetiName && node.offline));
+  return on && ganeti.isOffline(name) && isMasterOfflineThere;
+}
+
+/**
+ * Whether one of two nodes has lacked quorum since it last saw its partner. The quorum device may have let the
+ * partner write meanwhile, and no third node could tell.
+ */
+function mayHaveBeenOutvoted({ cluster, sim: { world } }: Run, { name }: SimHost): boolean {
+  if (cluster.variant !== 'quorum-device') return false;
+
+  const rings = world.lines.map(({ text }) => text).filter((text) => text.startsWith('corosync: ring '));
+  const apart = rings.slice(rings.findLastIndex((text) => text.endsWith('h1 h2')) + 1);
+  return apart.some((text) => text.endsWith(`: ${name} (no quorum)`));
+}
+
 /** Whether there is no quorum, and too few running hosts can reach each other to form one. */
 function lacksMajority({ run }: Case): boolean {
   const { hosts } = run.sim.world;
@@ -94,11 +120,11 @@ function lacksMajority({ run }: Case): boolean {
 
 /** Whether the guest is down, no node with its current data can be had, and one of them is missing in this way. */
 function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => boolean): boolean {
-  const holders = run.sim.world.hosts.filter(({ name }) =>
-    guest.copies.some(({ on, copy }) => on === name && copy.state === 'good'),
-  );
+  const holders = run.sim.world.hosts
+    .filter(({ name }) => guest.copies.some(({ on, copy }) => on === name && copy.state === 'good'))
+    .filter((host) => host.ganetiName === guest.entry.primary_node || !mayHaveBeenOutvoted(run, host));
   const isBeyondReach = (host: SimHost): boolean =>
-    isOutside(run, host) || isOffInBoth(alone, host) || isOffAgain(run, host) || isFencedByHand(run, host);
+    isOffInBoth(alone, host) || [isOutside, isOffAgain, isFencedByHand, isForked].some((is) => is(run, host));
 
   return guest.runsOn.length === 0 && holders.every(isBeyondReach) && holders.some(isMissing);
 }

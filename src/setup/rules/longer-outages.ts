@@ -53,6 +53,11 @@ export const LONGER_OUTAGES = {
         ? 'no guest starts with an outdated DRBD copy or configuration'
         : 'no guest starts with an outdated configuration',
   },
+  fork: {
+    title: 'Two configurations conflict',
+    describeCost: () =>
+      'a node that has the master marked offline waits for you, with the guests that need it',
+  },
   fencedAgain: {
     title: 'A fenced node may not be switched on',
     describeCost: ({ powersOn }) =>
