@@ -57,7 +57,8 @@ export function updateLease(before: Lease, { askedMs, answeredMs, votes }: VoteS
 
 /**
  * Whether this node has had the vote alone for so long that the peer's lease must have expired.
- * Scenario: `with-a-quorum-device-the-survivor-of-two-nodes-writes-on`.
+ * Scenarios: `with-a-quorum-device-the-survivor-of-two-nodes-writes-on`,
+ * `a-vote-that-changes-sides-within-the-lease-loses-no-write`.
  */
 export function hasOutlastedPeer({ renewedMs, aloneSinceMs = renewedMs }: Lease): boolean {
   return renewedMs - aloneSinceMs >= SOLE_VOTE_MS;

@@ -3,6 +3,7 @@
 // docs/explanation/failures.md has the same table, and `npm run histories` fails for any other case.
 
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
+import { SOLE_VOTE_MS } from '../../drbd/rules/lease.ts';
 import type { DrbdHandlerSetupFacts } from './drbd.ts';
 import type { SetupFacts } from './facts.ts';
 import { wantsQuorumDevice, wantsWatchdog } from './watchdog.ts';
@@ -82,7 +83,7 @@ function describePulledPlug(facts: ArmingFacts): string | undefined {
 
   const cause = facts.hasSecondDevice ? 'if both devices fail' : 'if its BMC loses power too (a pulled plug)';
   return facts.isPairWithoutQuorumDevice && facts.hasDrbd
-    ? `${cause}, the DRBD guests of the HEALTHY node freeze until you run gnt-ha recover. A quorum device limits that to about 90 s`
+    ? `${cause}, the DRBD guests of the HEALTHY node freeze until you run gnt-ha recover. A quorum device ends that ${SOLE_VOTE_MS / 1_000} s after its vote`
     : `${cause}, its guests and any new master wait until you run gnt-ha recover`;
 }
 
