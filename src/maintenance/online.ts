@@ -19,6 +19,7 @@ import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withNodePassLock } from '../state/lock.ts';
+import { WAS_DRAINED_TAG } from '../state/maintenance-tags.ts';
 import {
   applyChangeThroughLuxid,
   type NodeMaintenanceSession,
@@ -89,6 +90,11 @@ export async function setNodeOnline(session: NodeMaintenanceSession): Promise<At
   );
   if (!options.removeOldVolumes) await reportLeftoverVolumes(session);
   reportStayedInstances(session, checked.check);
+
+  if (checked.entry.tags.includes(WAS_DRAINED_TAG)) {
+    const undrain = advise('To undo that afterwards', `gnt-node modify --drained=no ${node}`);
+    io.print(`${formatWithRemedy(`${node} was drained by hand, and returns drained`, undrain)}\n`);
+  }
 
   if (options.dryRun) {
     io.print('It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n');

@@ -8,6 +8,7 @@ import { offlineNode, powerOffNode, withSuccessDependency } from '../ganeti/opco
 import { queryClusterInfo } from '../ganeti/queries.ts';
 import { attributeActionToFailedNodes } from '../permissions/rules/table.ts';
 import { type JobSubmissionContext, submitJobOrReportFailure } from './jobs.ts';
+import { buildRecordDrainOpcodes } from './rules/drain.ts';
 import { listPlannedActionsOfKind, type NodePassPlan } from './rules/plan.ts';
 
 interface OfflineSubmitter extends JobSubmissionContext {
@@ -48,12 +49,16 @@ export async function submitMarkOfflineJobs(
     eventLog.addOnce({ event: 'decided', node, decision: 'offline', text: because, evidence });
 
     const autoPromote = needsAutoPromote(node, pool, poolSize);
-    const op = offlineNode(node, { autoPromote }, { source, text: because, nowMs });
+    const why = { source, text: because, nowMs };
+    const current = ganeti.nodes.find(({ name }) => name === node);
+
+    // The tag comes last, so that its failure cannot keep the node online.
+    const drainOps = current === undefined ? [] : buildRecordDrainOpcodes(current, why);
     const permissionContext = attributeActionToFailedNodes(submitter.permissionContext, node);
     const job = await submitJobOrReportFailure(
       { ...submitter, permissionContext },
       `${node} marked offline`,
-      [op],
+      [offlineNode(node, { autoPromote }, why), ...drainOps],
     );
     if (job === undefined) continue;
 

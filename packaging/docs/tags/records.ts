@@ -117,8 +117,8 @@ export const RECORDS: TagGroup = {
     ours(
       WAS_DRAINED_TAG,
       NODE,
-      MAINTENANCE,
-      'The node was drained before its maintenance, and stays drained after it.',
+      `${MAINTENANCE}, the agents`,
+      'The node was drained before its maintenance or failure, and stays drained after it.',
     ),
     ours(
       WAS_STANDBY_TAG,

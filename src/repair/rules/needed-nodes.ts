@@ -1,9 +1,10 @@
 // Finds the failed nodes without which a guest stays down, so that the node agent can bring them back.
 
 import { isGuestAbsent } from '../../instances/rules/health.ts';
+import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import type { NeededNodes } from '../../state/repair-state.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairPlan } from '../facts.ts';
-import { getStorageKind } from './diagnose.ts';
+import { diagnoseInstance, getStorageKind } from './diagnose.ts';
 import { isStartOrFailover } from './jobs.ts';
 import { findRepairObstacle } from './problems.ts';
 
@@ -78,9 +79,21 @@ export function listGuestsToStartAfterReturn(
   nodes: RepairFacts['nodes'],
 ): readonly string[] {
   return instances
-    .filter(({ diagnosis }) => diagnosis.kind === 'broken' && diagnosis.step === 'start')
     .filter(({ state, subject }) => state === 'not-allowed' && nodes.get(subject.primary)?.hasJustReturned)
+    .filter((plan) => canStartInPlace(plan, nodes))
     .map(({ instance }) => instance);
+}
+
+/** Whether a guest is down, and can start on its primary node. A drain does not keep it from starting there. */
+function canStartInPlace({ subject, diagnosis }: InstanceRepairPlan, nodes: RepairFacts['nodes']): boolean {
+  const primary = nodes.get(subject.primary);
+  const secondary = nodes.get(subject.secondary ?? '');
+  const isOnlyDrained = primary?.state === 'drained' && findUnfixedFaults(primary.tags).length === 0;
+  const inPlace = isOnlyDrained
+    ? diagnoseInstance(subject, { primary: { ...primary, state: 'online' }, secondary, hasOtherNode: false })
+    : diagnosis;
+
+  return inPlace.kind === 'broken' && inPlace.step === 'start';
 }
 
 /** The longest wait of a reinstallation for the other failovers, the power-on and the boot of a node. */

@@ -134,28 +134,29 @@ function checkPowered(node: NodeEntry, flags: NodeFlags): void {
   }
 }
 
+/** Throws OpcodeError if the node's noded does not answer. */
+async function checkReachable({ ganeti, task }: Operation, { name }: NodeEntry): Promise<void> {
+  const answer = await callNode(ganeti, task, ganeti.findHost(name), () => {});
+  if (answer.kind === 'failed') {
+    throw new OpcodeError('OpPrereqError', `Node ${name} can't be reached: ${answer.message}`, 'wrong_state');
+  }
+}
+
 /** Returns the flags that an opcode sets or implies. Throws OpcodeError if the node cannot come online. */
-async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeEntry): Promise<NodeFlags> {
+async function resolveFlags(operation: Operation, node: NodeEntry): Promise<NodeFlags> {
+  const { op, config } = operation;
   const powered: NodeFlags = typeof op.powered === 'boolean' ? { powered: op.powered } : {};
   if (op.offline === true) {
     if (node.offline) return powered;
     return { ...powered, offline: true, drained: false, master_candidate: false };
   }
-  if (op.drained === true) return { ...powered, drained: true, offline: false, master_candidate: false };
 
   const flags = { ...powered, ...readRoleFlags(op) };
   const isComingOnline = node.offline && flags.offline === false;
-  if (isComingOnline) {
-    checkPowered(node, flags);
-    const nodeAnswer = await callNode(ganeti, task, ganeti.findHost(node.name), () => {});
-    if (nodeAnswer.kind === 'failed') {
-      throw new OpcodeError(
-        'OpPrereqError',
-        `Node ${node.name} can't be reached: ${nodeAnswer.message}`,
-        'wrong_state',
-      );
-    }
-  }
+  if (isComingOnline) checkPowered(node, flags);
+  if (isComingOnline || (node.offline && op.drained === true)) await checkReachable(operation, node);
+
+  if (op.drained === true) return { ...powered, drained: true, offline: false, master_candidate: false };
 
   // Ganeti promotes the node even if it is not master capable (Ganeti issue 1682).
   const isReturning = isComingOnline || (node.drained && flags.drained === false);
