@@ -15,7 +15,7 @@ export const FIRST_STEPS_HELP = `  1. Observe, without acting:
        gnt-ha why web1
      In observe mode, or if fencing failed, power the node off and run:
        gnt-ha recover node3
-  4. Fix and boot the node, then return it and its instances to service:
+  4. Fix the node, then return it and its instances to service:
        gnt-ha readmit --bring-back node3
   5. To add a node, install ganeti-ha on it and run:
        gnt-node add node4`;

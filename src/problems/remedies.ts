@@ -78,7 +78,11 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH371: advise('Free some space, or remount the file system read-write.'),
   GNH372: advise('Check the interface, the cable and the switch.'),
   GNH375: advise('Return all nodes to service, or add a quorum device.'),
-  GNH376: advise('Boot NODE, then run', 'gnt-ha readmit --bring-back NODE', RUN_ON_MASTER),
+  GNH376: advise(
+    'Boot NODE if its fence device cannot, and run',
+    'gnt-ha readmit --bring-back NODE',
+    RUN_ON_MASTER,
+  ),
   GNH377: advise('To begin, run', 'gnt-ha setup --mode observe', 'the Ganeti master'),
   GNH378: advise('If this lasts, fix the other problems, then run', 'gnt-ha resume'),
   GNH379: advise('Fix its network, address or password. Then run', 'gnt-ha resume'),
@@ -95,7 +99,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH400: advise('If this lasts, read /var/log/ganeti-ha/maintd.log on the master.'),
   GNH401: advise('Fix the cause, then run', 'gnt-ha repair --retry INSTANCE'),
   GNH402: advise('Bring the node back. If it is broken, use gnt-ha fence to power it off.'),
-  GNH403: advise('Boot the primary node, or undrain the secondary node.'),
+  GNH403: advise('Bring the primary node back, or undrain the secondary node.'),
   GNH404: advise('Bring a node back, or stop instances that you do not need.'),
   GNH405: advise('Correct the tag, or remove it.'),
   GNH406: advise('Check the job queue with', 'gnt-cluster queue info'),
@@ -115,7 +119,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH431: advise('Do not migrate it by hand. If this lasts, run', 'gnt-ha repair INSTANCE'),
   GNH432: advise('Check that its nodes are up, and that ganeti-noded runs there.'),
   GNH433: advise('If its node is down, boot that node. For other causes, run', 'gnt-ha why INSTANCE'),
-  GNH434: advise('Boot the node that has the newer copy, and run', 'gnt-ha readmit --bring-back NODE'),
+  GNH434: advise('Bring back the node that has the newer copy', 'gnt-ha readmit --bring-back NODE'),
   GNH435: advise('Wait for the resync. If there is none, check both nodes and their network.'),
   GNH436: advise('At a convenient time, run', 'gnt-instance reboot INSTANCE'),
   GNH437: advise('Look for the cause on its node, in journalctl -k and /var/log/ganeti/kvm.'),
@@ -127,3 +131,12 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH461: advise('Check that ganeti-htools is installed on the master candidates.'),
   GNH470: advise('Fix the receiver, and test it with', 'gnt-ha check --notify'),
 };
+
+/** Returns the advice to bring a failed node and its instances back, with a boot by hand if that is needed. */
+export function adviseReturnOfNode(
+  { name, canBeSwitchedOn }: { readonly name: string; readonly canBeSwitchedOn?: boolean },
+  host?: string,
+): Remedy {
+  const text = canBeSwitchedOn ? `To switch ${name} on, run` : `Boot ${name}, then run`;
+  return advise(text, `gnt-ha readmit --bring-back ${name}`, host);
+}

@@ -5,11 +5,11 @@ import { giveUpUnreplicatedWrites } from '../instances/newer-data-records.ts';
 import { describeUnusableDrbdCopy } from '../instances/rules/mirror.ts';
 import { attributeActionToFailedNodes } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
+import { adviseReturnOfNode } from '../problems/remedies.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { logAndStoreOneTimeProblem } from '../state/problems.ts';
 import type { InstanceRepairPlan } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
-import { adviseBootAndReadmitNode } from './rules/guest-diagnosis.ts';
 import { findOutdatedDrbdCopyToPromote } from './rules/readmission-tags.ts';
 
 /**
@@ -54,7 +54,7 @@ export async function makeOutdatedDrbdCopiesPromotable(
         code: Reason.repairNotSubmitted,
         topic: name,
         text,
-        remedy: adviseBootAndReadmitNode(nodeAhead),
+        remedy: adviseReturnOfNode(facts.nodes.get(nodeAhead) ?? { name: nodeAhead }),
       });
       continue;
     }

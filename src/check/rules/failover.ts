@@ -144,7 +144,7 @@ export const REMEDY_BY_FAILOVER_RISK: Readonly<Record<FailoverRisk, Remedy>> = {
   ),
   'mirror-behind': advise('Wait for the resync. If there is none, run', 'gnt-ha why INSTANCE'),
   'new-mirror': advise('Wait for the copy. See', 'gnt-job list --running'),
-  'no-secondary': advise('Boot the secondary node, then run', 'gnt-ha readmit --bring-back NODE'),
+  'no-secondary': advise('Bring the secondary node back', 'gnt-ha readmit --bring-back NODE'),
   'repair-failed': advise('For the error and its remedy, run', 'gnt-ha why INSTANCE'),
   'no-room': advise('Free some memory, or balance the cluster', 'hbal -L -C'),
   'repairs-stopped': advise('See the checks "maintenance-daemon", "pause" and "job-queue"'),

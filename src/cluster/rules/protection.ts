@@ -44,7 +44,7 @@ function describeOpenRehearsal(node: string): Problem {
     code: Reason.nodeInMaintenance,
     node,
     text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired.`,
-    remedy: advise('If gnt-ha rehearse no longer runs, boot the node and run', `gnt-ha readmit ${node}`),
+    remedy: advise('If gnt-ha rehearse no longer runs, bring the node back', `gnt-ha readmit ${node}`),
   };
 }
 

@@ -75,7 +75,7 @@ export function markWatchdogUnarmed(before: LastKnownWatchdogState | undefined):
  * The `delegate` that the fencing history shows for a manual `stonith_admin --confirm` (fenced_remote.c,
  * fenced_handle_manual_confirmation).
  */
-const ADMINISTRATOR = 'a human';
+export const ADMINISTRATOR = 'a human';
 
 /**
  * The explanation shown for a fencing that is not trusted, because Pacemaker may only have waited out the

@@ -16,6 +16,7 @@ import {
 } from '../../cluster/rules/power-history.ts';
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { hasEnoughNodesForMasterVote } from '../../cluster/rules/votes.ts';
+import { ADMINISTRATOR } from '../../cluster/rules/watchdog-proof.ts';
 import { formatTime } from '../../env/format.ts';
 import { findLastFencing } from '../../pacemaker/fencing.ts';
 import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
@@ -48,6 +49,21 @@ const REQUEST_WINDOW_MS = 180_000;
 /** Whether the node was fenced, and has given no sign of life since. */
 export function isSilentSinceFencing(state: ClusterNode): boolean {
   return isPoweredOffByFencing(state) || hasStaleFencingProof(state);
+}
+
+/**
+ * Whether `gnt-ha readmit` can be expected to switch the node on, so that nobody has to boot it first.
+ *
+ * @param withSilentDevices The Pacemaker names of the nodes whose fence devices do not answer.
+ */
+export function canReadmitSwitchOn(state: ClusterNode, withSilentDevices: readonly string[] = []): boolean {
+  const fencing = findLastFencing(state.fencings);
+  const hasDeviceWorked = fencing?.status === 'success' && fencing.delegate !== ADMINISTRATOR;
+  const hasDeviceFailedSince =
+    findPowerOnSinceFencing(state)?.status === 'failed' ||
+    withSilentDevices.includes(state.pacemaker?.name ?? state.node);
+
+  return isSilentSinceFencing(state) && hasDeviceWorked && !hasDeviceFailedSince;
 }
 
 /** Decides whether to switch a node on now. Returns undefined unless it is fenced, and its return is wanted. */

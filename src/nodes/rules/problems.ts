@@ -22,12 +22,13 @@ import { type AdminOverrides, describePauses, listActivePauses } from '../../per
 import type { ReasonCode } from '../../problems/codes.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
+import { adviseReturnOfNode } from '../../problems/remedies.ts';
 import { advise, type Remedy, RUN_ON_MASTER } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../../state/maintenance-tags.ts';
 import type { MarkOfflineDecision, ReasonNotToMarkOffline } from './offline.ts';
 import type { MarkOfflineOrReadmitDecision, NodePassPlan } from './plan.ts';
-import { decidePowerOn, type PowerOnDecision } from './power-on.ts';
+import { canReadmitSwitchOn, decidePowerOn, type PowerOnDecision } from './power-on.ts';
 
 /** Returns the problem that Pacemaker does not answer on this node, with its error message. */
 export function describeUnresponsivePacemaker(message: string): Problem {
@@ -105,7 +106,7 @@ function describeNode(
     plan.states.length,
     snapshot.ssconf.offlineNodes.length,
   );
-  return findReportedFault(node, snapshot) ?? describeOfflineNode(observed, couldElectOldMaster);
+  return findReportedFault(node, snapshot) ?? describeOfflineNode(observed, snapshot, couldElectOldMaster);
 }
 
 /**
@@ -113,7 +114,11 @@ function describeNode(
  *
  * @param couldElectOldMaster Whether the offline nodes could win Ganeti's vote if they booted together.
  */
-function describeOfflineNode(observed: ClusterNode, couldElectOldMaster: boolean): Problem {
+function describeOfflineNode(
+  observed: ClusterNode,
+  { returns }: NodesSnapshot,
+  couldElectOldMaster: boolean,
+): Problem {
   const { node, state } = observed;
   const code = Reason.nodeDown;
 
@@ -129,11 +134,15 @@ function describeOfflineNode(observed: ClusterNode, couldElectOldMaster: boolean
 
   const cause = state === 'fenced' ? 'offline-fenced' : 'offline-absent';
   const text = `${node} is ${state === 'fenced' ? 'down' : 'not in the cluster'}, and offline in Ganeti.`;
-  const problem: Problem = { code, node, cause, isPublic: true, text };
-  if (!couldElectOldMaster) return problem;
+  const canBeSwitchedOn = canReadmitSwitchOn(observed, returns?.withSilentDevices);
+  const oneAtATime = canBeSwitchedOn
+    ? 'Switch on and readmit one node at a time'
+    : 'Boot one node at a time, and readmit it before the next';
 
-  const remedy = advise('Boot one node at a time, and readmit it before the next', `gnt-ha readmit ${node}`);
-  return { ...problem, remedy };
+  const remedy = couldElectOldMaster
+    ? advise(oneAtATime, `gnt-ha readmit ${node}`)
+    : adviseReturnOfNode({ name: node, canBeSwitchedOn }, RUN_ON_MASTER);
+  return { code, node, cause, isPublic: true, text, remedy };
 }
 
 /**
@@ -166,7 +175,7 @@ function describeAbsentNode(
   }
 
   const text = `${node} is ${state}, and not marked offline yet.`;
-  const remedy = advise('Wait until ganeti-ha has marked it offline, then boot it.');
+  const remedy = advise('Wait until ganeti-ha has marked it offline, then readmit it.');
   return { code: Reason.nodeDown, node, cause: state, text, remedy };
 }
 

@@ -4,6 +4,7 @@ import { DOCS_DIR } from '../../env/paths.ts';
 import { findUnusableDrbdCopy, isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
 import { adviseOnPermissionRefusal } from '../../permissions/rules/context.ts';
 import type { PermissionRefusal } from '../../permissions/rules/table.ts';
+import { adviseReturnOfNode } from '../../problems/remedies.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type {
   InstanceRepairPlan,
@@ -15,7 +16,6 @@ import type {
 } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
 import { getStorageKind } from './diagnose.ts';
-import { adviseBootAndReadmitNode } from './guest-diagnosis.ts';
 import { formatRemoveTagsCommand } from './policy.ts';
 
 type RepairNodes = RepairFacts['nodes'];
@@ -86,7 +86,10 @@ function adviseOnUnreachableData(instance: RepairInstance, nodes: RepairNodes): 
   const lastResort = mayHaveUsableCopy
     ? `the copy on ${secondary} may be usable: see ${DOCS_DIR}/how-to/drbd.md`
     : 'restore a backup.';
-  return [...adviseBootAndReadmitNode(primary), ...advise(`If ${primary} is lost for good, ${lastResort}`)];
+  return [
+    ...adviseReturnOfNode(nodes.get(primary) ?? { name: primary }),
+    ...advise(`If ${primary} is lost for good, ${lastResort}`),
+  ];
 }
 
 /** Returns the remedy that follows from the tags and the state of the repair. */
@@ -116,7 +119,8 @@ function adviseOnRepair(
 
   if (state === 'not-allowed' && diagnosis.kind === 'broken') {
     const deadNode = [primary, secondary].find((node) => nodes.get(node)?.state === 'dead');
-    const bringBack = deadNode === undefined ? [] : adviseBootAndReadmitNode(deadNode);
+    const bringBack =
+      deadNode === undefined ? [] : adviseReturnOfNode(nodes.get(deadNode) ?? { name: deadNode });
     const byHand = diagnosis.step === 'start' ? advise('Run', `gnt-instance startup ${name}`) : bringBack;
     return [...byHand, ...advisePolicy(policy, diagnosis)];
   }

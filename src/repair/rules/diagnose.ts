@@ -1,6 +1,7 @@
 // What is wrong with an instance, and which step repairs it.
 
 import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
+import { adviseReturnOfNode } from '../../problems/remedies.ts';
 import { advise } from '../../problems/remedy.ts';
 import { isInstanceDisplacedByFailure } from '../../state/former-node-tags.ts';
 import { findEvacuationMode, findIncidentRequiringFencing } from '../../state/incident-tags.ts';
@@ -26,11 +27,7 @@ import {
   type StorageKind,
   toDecisionTableNodeState,
 } from './decision-table.ts';
-import {
-  adviseBootAndReadmitNode,
-  refineDiagnosisByGuestState,
-  toBlockedDiagnosis,
-} from './guest-diagnosis.ts';
+import { refineDiagnosisByGuestState, toBlockedDiagnosis } from './guest-diagnosis.ts';
 
 /** The sorted names of the nodes that can take instances, by the UUID of their node group. */
 export type OnlineNodesByGroup = ReadonlyMap<string, readonly string[]>;
@@ -387,7 +384,7 @@ function blockByNodes(
       `To start it on ${secondary.name} instead, run`,
       `gnt-node modify ${flag} ${secondary.name}`,
     );
-    return toBlockedDiagnosis(rule, fault, [...adviseBootAndReadmitNode(primary.name), ...remedy]);
+    return toBlockedDiagnosis(rule, fault, [...adviseReturnOfNode(primary), ...remedy]);
   }
 
   const blockingState = rule === 'node-running' ? 'offline-running' : 'unknown';

@@ -14,6 +14,7 @@ import {
   findUnusableDrbdCopy,
   isUsableIfDataLossAccepted,
 } from '../../instances/rules/mirror.ts';
+import { adviseReturnOfNode } from '../../problems/remedies.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import {
   GUEST_STATE_BLOCK_REASONS,
@@ -35,11 +36,6 @@ export function toBlockedDiagnosis(
   remedy: Remedy,
 ): InstanceDiagnosis {
   return { kind: 'blocked', rule, because, remedy };
-}
-
-/** Returns the advice to boot a failed node and bring its instances back. */
-export function adviseBootAndReadmitNode(node: string): Remedy {
-  return advise(`Boot ${node}, then run`, `gnt-ha readmit --bring-back ${node}`);
 }
 
 function adviseOldCopy(instance: string): Remedy {
@@ -343,16 +339,13 @@ function checkSurvivingCopy(
   // to start the guest.
   const fault = `${offline}, and ${describeUnusableDrbdCopy(badCopy)}`;
   if (!isUsableIfDataLossAccepted(badCopy)) {
-    return toBlockedDiagnosis('bad-copy', fault, adviseBootAndReadmitNode(primary.name));
+    return toBlockedDiagnosis('bad-copy', fault, adviseReturnOfNode(primary));
   }
 
   if (mayUseOldCopy === true) {
     return { ...expected, because: `${fault}; a failover to that copy is accepted` };
   }
-  return toBlockedDiagnosis('old-copy', fault, [
-    ...adviseBootAndReadmitNode(primary.name),
-    ...adviseOldCopy(name),
-  ]);
+  return toBlockedDiagnosis('old-copy', fault, [...adviseReturnOfNode(primary), ...adviseOldCopy(name)]);
 }
 
 /** Diagnoses an instance whose nodes and guest are in order, by the state of its mirror. */

@@ -64,12 +64,12 @@ describe('gnt-ha why answers in at most four lines, apart from commands', () => 
   }
 });
 
-it('all advise booting the node of a guest with local disks, and none names a reinstallation', async () => {
+it('all advise switching on the node of a guest with local disks, and none names a reinstallation', async () => {
   const { log, outputOf } = await runPrinting('a-guest-with-local-disks-waits-for-its-node');
   const commands = ['status', 'status --all', 'why db', 'why db --verbose', 'report'];
   const notifications = log.match(/ {2}(?:\||message) .*/g)?.join('\n') ?? '';
   for (const text of [...commands.map((command) => outputOf(`h1 ${command}`)), notifications]) {
-    assert.match(text, /db is down: its only disks are on h3.*\n[ |]*Boot h3/);
+    assert.match(text, /db is down: its only disks are on h3.*\n[ |]*To switch h3 on/);
     assert.doesNotMatch(text, /reinstall/i);
   }
   assert.doesNotMatch(outputOf('h1 report --log'), /reinstall/i);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
 import { planNodePass } from '../../../../src/nodes/rules/plan.ts';
-import { decidePowerOn } from '../../../../src/nodes/rules/power-on.ts';
+import { canReadmitSwitchOn, decidePowerOn } from '../../../../src/nodes/rules/power-on.ts';
 import { MIN_RETURN_INTERVAL_MS as DAY, determineOfflineCause } from '../../../../src/nodes/rules/returns.ts';
 import {
   NOW,
@@ -148,4 +148,21 @@ describe('the cause of an offline flag', () => {
   it('is not taken from the fencing after a cold start', () => {
     assert.equal(determine({ fencings: [fenceEventOf('pacemaker', 0)] }), 'down');
   });
+});
+
+describe('the advice leaves the boot to gnt-ha readmit', () => {
+  const fenced = { ...stateOf('b', 'fenced fencing-proven'), fencings: [LOST] };
+  const failed = { ...fenceEventOf('return', 0), status: 'failed' } as const;
+
+  it('if a device has fenced the node', () => assert.ok(canReadmitSwitchOn(fenced)));
+
+  it('but not if its devices are silent', () => assert.ok(!canReadmitSwitchOn(fenced, ['b'])));
+
+  for (const [title, state] of Object.entries({
+    'an administrator has confirmed it as off': { ...fenced, fencings: [{ ...LOST, delegate: 'a human' }] },
+    'a power-on has failed': { ...fenced, powerOns: [failed] },
+    'it has been back since': { ...stateOf('b', 'member online'), fencings: [LOST] },
+  })) {
+    it(`but not if ${title}`, () => assert.ok(!canReadmitSwitchOn(state)));
+  }
 });
