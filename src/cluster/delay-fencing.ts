@@ -3,7 +3,6 @@
 
 import type { Env } from '../env/env.ts';
 import { readUptimeMs } from '../env/process.ts';
-import type { PowerStatus } from '../fencing/power-status.ts';
 import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isAuthenticNodedResponse, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
@@ -27,8 +26,9 @@ import { setProperty } from '../permissions/records.ts';
 import { buildPermissionContext, type PermissionContextFacts } from '../permissions/rules/context.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { parseOverridesFromProperties, readAdminOverrides } from '../permissions/stored-overrides.ts';
-import { BOOT_GRACE_MS, findResumableMasterResource } from './rules/booting.ts';
+import { BOOT_GRACE_MS, findResumableMasterResource, type MasterPoll } from './rules/booting.ts';
 import {
+  type BootFacts,
   computeElapsedFencingDelayMs,
   decideFencingDelay,
   type FencingDelayDecision,
@@ -38,6 +38,7 @@ import {
 } from './rules/fencing-delay.ts';
 import { type ClusterNode, findPacemakerNode } from './rules/node.ts';
 import { readNodeRejoinTimeoutMs } from './rules/pass-settings.ts';
+import { findMasterNamedByNoded, listReportedMasters } from './rules/votes.ts';
 
 const TIMEOUT_MS = 4_000;
 
@@ -78,7 +79,7 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
   // A booting node must not lose its power to one timeout on a member that is busy starting guests. The wait
   // stays limited, because the record expires unless an attempt renews it.
   const isBooting = isHeldForBoot(readFencingDelayRecords(env).get(node), env.clock.now());
-  const first = await assessHoldWithPower(env, node);
+  const first = await assessHoldWithBootFacts(env, node);
   let { assessment } = first;
   let isHolding = false;
   let fallback: HoldOutcome = isBooting ? 'refuse' : 'fence';
@@ -102,7 +103,7 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
     await env.clock.sleep(POLL_MS);
     if (env.clock.monotonic() >= endMs) break;
 
-    assessment = await assessHold(env, node, first.power);
+    assessment = await assessHold(env, node, first.boot);
   }
 
   await reprobeStoppedMaster(env, assessment);
@@ -112,21 +113,52 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
 }
 
 /**
- * Makes the first assessment of an attempt, and queries the node's power if the decision depends on it.
+ * Makes the first assessment of an attempt, and queries the `BootFacts` if the decision depends on them.
  *
  * Later in the attempt, a slow BMC could overrun the timeout of the wait device. If the need arises then,
  * `endHold` fails the attempt, and the next one makes the query.
  */
-async function assessHoldWithPower(
+async function assessHoldWithBootFacts(
   env: Env,
   node: string,
-): Promise<{ readonly assessment: HoldAssessment | undefined; readonly power?: PowerStatus['kind'] }> {
+): Promise<{ readonly assessment: HoldAssessment | undefined; readonly boot?: BootFacts }> {
   const assessment = await assessHold(env, node, undefined);
-  if (assessment?.decision.kind !== 'ask-power') return { assessment };
+  if (assessment?.decision.kind !== 'ask') return { assessment };
 
   const { askPowerStatus } = await import('../fencing/power-status.ts');
-  const { kind: power } = await askPowerStatus(env, node);
-  return { assessment: (await assessHold(env, node, power)) ?? assessment, power };
+  const [power, poll] = await Promise.all([
+    askPowerStatus(env, node),
+    pollNodesForMaster(env, assessment.state),
+  ]);
+  const boot = { ...poll, power: power.kind };
+  return { assessment: (await assessHold(env, node, boot)) ?? assessment, boot };
+}
+
+/**
+ * Asks the nodes that are up who is master, since the local ssconf may be outdated. ConfD answers for a node
+ * whose noded rejects this host.
+ */
+async function pollNodesForMaster(env: Env, state: ClusterState): Promise<MasterPoll> {
+  const ssconf = readSsconf(env.files).value;
+  if (ssconf === undefined) return { nodeList: [], votes: [] };
+
+  const { nodeList } = ssconf;
+  const names = mapGanetiToPacemakerNames(state.nodes, nodeList);
+  const nodes = nodeList.filter((node) =>
+    state.nodes.some(({ name, online }) => online && name === pacemakerNameOf(names, node)),
+  );
+
+  const { askPeersAboutMaster } = await import('./peers.ts');
+  const replies = await askPeersAboutMaster(env, ssconf, [
+    { ask: 'noded', nodes, timeoutMs: TIMEOUT_MS },
+    { ask: 'confd', nodes },
+  ]);
+
+  const reported = listReportedMasters(replies.peerAnswers);
+  const votes = nodes.map(
+    (node) => findMasterNamedByNoded(replies, node) ?? reported.find(({ peer }) => peer === node)?.master,
+  );
+  return { nodeList, votes };
 }
 
 /**
@@ -198,7 +230,7 @@ async function recordHold(
 async function assessHold(
   env: Env,
   node: string,
-  power: PowerStatus['kind'] | undefined,
+  boot: BootFacts | undefined,
 ): Promise<HoldAssessment | undefined> {
   const [answer, properties, placement] = await Promise.all([
     queryClusterState(env, TIMEOUT_MS),
@@ -228,7 +260,7 @@ async function assessHold(
     isAnswering,
     isAfterRestart: previous?.reason === 'restart' || hasQuorumJustReturned(state, placement),
     isUnseen: isHeldForBoot(previous, nowMs) || isNodeUnseenSinceClusterStart(node, state, placement, upMs),
-    power,
+    boot,
     waitedMs: waitedMs ?? 0,
     isHeld: isFencingDelayActive(previous, nowMs),
     hasTimeLeft: (waitedMs ?? 0) < readNodeRejoinTimeoutMs(clusterTags),

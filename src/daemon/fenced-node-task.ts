@@ -1,20 +1,31 @@
-// The task that marks a fenced node offline when Pacemaker's notification about the fencing gets lost.
+// The task that marks a fenced node offline when the node agent is not told about the fencing.
 
 import { observeClusterForAgent } from '../cluster/observe.ts';
-import { findNodesWithState } from '../cluster/rules/snapshot.ts';
+import { type ClusterSnapshot, findNodesWithState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { readFileOrEmpty } from '../env/process.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
+import { probeAndFenceMissingNodes } from '../nodes/missing.ts';
 import { runNodePassOnMaster } from '../nodes/pass.ts';
+import { switchOnFencedNodes } from '../nodes/power-on.ts';
 import { readSimulatedFaults } from '../ocf/simulation.ts';
-import { CIB_FILE } from '../pacemaker/cib.ts';
-import { DEFAULT_STONITH_TIMEOUT_MS, readFencingDelayRecords } from '../pacemaker/fencing-delays.ts';
+import { CIB_FILE, queryResourcePlacement } from '../pacemaker/cib.ts';
+import {
+  DEFAULT_STONITH_TIMEOUT_MS,
+  isHeldForBoot,
+  readFencingDelayRecords,
+} from '../pacemaker/fencing-delays.ts';
 import { readCibFingerprint } from '../pacemaker/membership.ts';
 import { isNodeResourceStarted } from '../state/run-state.ts';
 import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 
 const INTERVAL_MS = 1_000;
+
+/** The interval while the cluster waits for a node to boot, which can take ten minutes. */
+const BOOT_WAIT_INTERVAL_MS = 10_000;
+
+const PLACEMENT_TIMEOUT_MS = 5_000;
 
 const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
 
@@ -27,6 +38,10 @@ const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
  *   Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
  * - A newer-data record, which says that a DRBD primary has newer data than its lost peer.
  *   Scenario: `a-record-during-a-fencing-delays-no-failover`.
+ *
+ * The task also stands in for the node agent while the cluster waits for a node to boot, because Pacemaker
+ * starts no agent then.
+ * Scenario: `a-node-that-dies-while-another-boots-is-failed-over-at-once`.
  */
 export class MarkFencedNodeOfflineTask implements PeriodicTask {
   readonly name = 'pass-after-fencing';
@@ -51,6 +66,11 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
     this.#followCib();
     if (sinceEndMs < INTERVAL_MS) return false;
 
+    if (!isNodeResourceStarted(env)) {
+      const isNodeBooting = [...this.#holds.values()].some((hold) => isHeldForBoot(hold, env.clock.now()));
+      return isNodeBooting && sinceEndMs >= BOOT_WAIT_INTERVAL_MS;
+    }
+
     const isFencingAfterHold = [...this.#holds].some(
       ([node, hold]) =>
         hold?.state === 'over' &&
@@ -58,7 +78,7 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
         !isOffline(env, node),
     );
     const hasRecentDrbdRecord = env.clock.monotonic() < this.#watchedUntilMs;
-    return (hasRecentDrbdRecord || isFencingAfterHold) && isNodeResourceStarted(env);
+    return hasRecentDrbdRecord || isFencingAfterHold;
   }
 
   async run(): Promise<boolean> {
@@ -66,15 +86,27 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
     const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return false;
 
+    const isPassWanted = isNodeResourceStarted(env) || (await isNodeAgentEnabled(env));
+    if (!isPassWanted) return true;
+
     const context = { env, simulations: readSimulatedFaults(env, 'ganeti-node') };
+    const observe = (): Promise<ClusterSnapshot> => observeClusterForAgent(context, ssconf);
     const { cluster } = await runNodePassOnMaster(context, {
       ssconf,
       source: 'ocf:ganeti:ganeti-node',
       trigger: 'maintd',
       lockWaitMs: 0,
-      observe: () => observeClusterForAgent(context, ssconf),
+      observe,
     });
     if (cluster === undefined) return false;
+
+    // These steps of the agent's monitor renew a fencing that this host has missed, and prepare readmissions.
+    // Scenario: `a-node-that-dies-before-the-master-works-does-not-wait-for-a-booting-one`.
+    if (!isNodeResourceStarted(env)) {
+      const request = { env, ssconf, me: ssconf.masterNode, trigger: 'maintd', observe };
+      await probeAndFenceMissingNodes(request, cluster);
+      await switchOnFencedNodes(request, cluster);
+    }
 
     // Stop polling if no node is lost, because there is then no fencing to wait for.
     if (findNodesWithState(cluster, 'lost').size === 0) this.#watchedUntilMs = 0;
@@ -95,6 +127,14 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
     if (hasChangedRecords) this.#watchedUntilMs = env.clock.monotonic() + DEFAULT_STONITH_TIMEOUT_MS;
     this.#drbdRecords = records;
   }
+}
+
+/** Whether Pacemaker answers, and no administrator has disabled `ganeti-node`. */
+async function isNodeAgentEnabled(env: Env): Promise<boolean> {
+  const placement = await queryResourcePlacement(env, PLACEMENT_TIMEOUT_MS);
+  if (placement === undefined) return false;
+
+  return !placement.instances.some(({ type, disabled }) => type === 'ganeti-node' && disabled);
 }
 
 function isOffline({ files }: Env, node: string): boolean {

@@ -2,7 +2,9 @@
 
 import type { PowerStatus } from '../../fencing/power-status.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
-import type { FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { ClusterState, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { findPacemakerNode } from './node.ts';
+import { hasEnoughNodesForMasterVote } from './votes.ts';
 
 /** How long a powered node may take to boot. A server that tests a lot of memory needs minutes. */
 export const BOOT_GRACE_MS = 600_000;
@@ -19,6 +21,56 @@ export const BOOT_GRACE_MS = 600_000;
  */
 export function mayStillBeBooting(power: PowerStatus['kind'] | undefined, waitedMs: number): boolean {
   return power !== 'off' && waitedMs < BOOT_GRACE_MS;
+}
+
+/**
+ * How long a booting node may keep the other nodes without a master. The time is short enough for their guests
+ * to start within five minutes.
+ */
+export const MASTERLESS_BOOT_GRACE_MS = 240_000;
+
+/** Whom the nodes that are up name as master. All names are Ganeti's. */
+export interface MasterPoll {
+  readonly nodeList: readonly string[];
+  /** One entry for each node that is up: the master that it names, or undefined if it does not say. */
+  readonly votes: readonly (string | undefined)[];
+}
+
+/**
+ * Returns how long Pacemaker's fencing may wait for a booting node.
+ *
+ * Until that node is fenced, the master role must neither move nor skip Ganeti's vote, because the node may
+ * be a master behind a broken network. If the other nodes need one of these steps, the wait is shortened.
+ * Scenario: `the-death-of-the-master-ends-the-wait-for-a-booting-node`.
+ * Scenario: `a-master-without-votes-waits-only-four-minutes-for-a-booting-node`.
+ */
+export function computeBootWaitLimitMs(state: ClusterState, poll: MasterPoll): number {
+  const named = [...new Set(poll.votes)].filter((master) => master !== undefined);
+  if (named.length === 0) return BOOT_GRACE_MS;
+
+  return Math.max(...named.map((master) => computeLimitUnderMasterMs(master, state, poll)));
+}
+
+/** Returns the limit of the wait on the assumption that `master` is the real master. */
+function computeLimitUnderMasterMs(
+  master: string,
+  state: ClusterState,
+  { nodeList, votes }: MasterPoll,
+): number {
+  // An unclean master is not gone: it may be booting itself, and cannot be replaced before its fencing.
+  const node = findPacemakerNode(state.nodes, nodeList, master);
+  const isGone = node !== undefined && !(node.online || node.pending || node.unclean);
+  if (isGone) {
+    const isFenced = state.fenceEvents.some(
+      ({ target, status }) => target === node.name && status === 'success',
+    );
+    return isFenced ? 0 : MASTERLESS_BOOT_GRACE_MS;
+  }
+
+  // If the nodes agree and are still too few, Ganeti alone would wait for the booting node as well.
+  const supporters = votes.filter((vote) => vote === undefined || vote === master).length;
+  const isOutvoted = supporters < votes.length && !hasEnoughNodesForMasterVote(nodeList.length, supporters);
+  return isOutvoted ? MASTERLESS_BOOT_GRACE_MS : BOOT_GRACE_MS;
 }
 
 /** Whether one of these fencings waits for its node to boot. Pacemaker starts no resource meanwhile. */

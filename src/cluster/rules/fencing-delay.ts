@@ -11,7 +11,13 @@ import {
   type FencingDelayRecord,
   isFencingDelayActive,
 } from '../../pacemaker/fencing-delays.ts';
-import { BOOT_GRACE_MS, mayStillBeBooting } from './booting.ts';
+import { BOOT_GRACE_MS, computeBootWaitLimitMs, type MasterPoll, mayStillBeBooting } from './booting.ts';
+
+/** The answers that decide whether the wait for a booting node continues. They are slow to get. */
+export interface BootFacts extends MasterPoll {
+  /** What the node's fence devices report. */
+  readonly power: PowerStatus['kind'];
+}
 
 /** The facts that determine whether the fencing of a node is delayed. */
 export interface FencingDelayFacts {
@@ -23,8 +29,8 @@ export interface FencingDelayFacts {
   readonly isAnswering: boolean;
   /** Whether the node has not been seen since the cluster started. */
   readonly isUnseen: boolean;
-  /** What the node's fence devices have reported during this attempt, or undefined if they were not asked. */
-  readonly power: PowerStatus['kind'] | undefined;
+  /** What was found out during this attempt, or undefined if nothing was asked. */
+  readonly boot: BootFacts | undefined;
   /** How long the fencing has been delayed so far. */
   readonly waitedMs: number;
   /** Whether the node has been missing since the cluster regained quorum. */
@@ -38,14 +44,14 @@ export interface FencingDelayFacts {
 /**
  * What to do with a pending fencing:
  * - `hold`: delay it.
- * - `ask-power`: decide again with the node's power status.
+ * - `ask`: decide again with the `BootFacts`.
  * - `fence`: let it proceed.
  * - `returned`: cancel it, because the node has rejoined.
  * - `outdated`: cancel it, because the cluster has changed since the request. Pacemaker may ask again.
  */
 export type FencingDelayDecision =
   | { readonly kind: 'hold'; readonly reason: FencingDelayReason }
-  | { readonly kind: 'ask-power' | 'fence' | 'returned' | 'outdated' };
+  | { readonly kind: 'ask' | 'fence' | 'returned' | 'outdated' };
 
 /** Decides whether a pending fencing proceeds, waits or is canceled. */
 export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecision {
@@ -74,11 +80,14 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
  * shutdown, that node may have the only current copy of its guests' data, so fencing it would keep them down.
  * Scenario: `after-a-ups-shutdown-a-slow-node-keeps-its-power`.
  */
-function decideOnUnseenNode({ power, waitedMs }: FencingDelayFacts): FencingDelayDecision {
-  // The fence devices are asked only while their answer can make a difference.
-  if (!mayStillBeBooting(power, waitedMs)) return { kind: 'fence' };
+function decideOnUnseenNode({ boot, state, waitedMs }: FencingDelayFacts): FencingDelayDecision {
+  // The fence devices and the other nodes are asked only while their answers can make a difference.
+  if (!mayStillBeBooting(boot?.power, waitedMs)) return { kind: 'fence' };
+  if (boot === undefined) return { kind: 'ask' };
 
-  return power === undefined ? { kind: 'ask-power' } : { kind: 'hold', reason: 'boot' };
+  return waitedMs < computeBootWaitLimitMs(state, boot)
+    ? { kind: 'hold', reason: 'boot' }
+    : { kind: 'fence' };
 }
 
 /**

@@ -1,9 +1,41 @@
-// When the master role is probed again while the cluster waits for a node to boot.
+// How long the cluster waits for a node to boot, and when the master role is probed again meanwhile.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findResumableMasterResource } from '../../../../src/cluster/rules/booting.ts';
-import { pacemakerNode } from './small-snapshot.ts';
+import {
+  BOOT_GRACE_MS,
+  computeBootWaitLimitMs,
+  findResumableMasterResource,
+  MASTERLESS_BOOT_GRACE_MS,
+} from '../../../../src/cluster/rules/booting.ts';
+import { clusterStateOf, pacemakerNode } from './small-snapshot.ts';
+
+describe('the wait for a booting node', () => {
+  const state = clusterStateOf({
+    nodes: [
+      pacemakerNode('up'),
+      pacemakerNode('old'),
+      pacemakerNode('slow', { online: false, unclean: true }),
+      pacemakerNode('left', { online: false }),
+      pacemakerNode('fenced', { online: false }),
+    ],
+    fenceEvents: [{ id: '', target: 'fenced', action: 'off', status: 'success', client: '', origin: 'up' }],
+  });
+  const nodeList = state.nodes.map(({ name }) => name);
+
+  for (const [title, votes, expected] of [
+    ['is full if the master has a majority', ['up', 'up', 'up', 'fenced'], BOOT_GRACE_MS],
+    ['is full if the master itself is booting', ['slow', 'slow', 'slow'], BOOT_GRACE_MS],
+    ['is full if the nodes agree but are too few', ['up', 'up'], BOOT_GRACE_MS],
+    ['is full if a silent node could complete the majority', ['up', 'up', undefined, 'old'], BOOT_GRACE_MS],
+    ['is full if no node answers', [undefined, undefined], BOOT_GRACE_MS],
+    ['is short if an outdated node costs the majority', ['up', 'up', 'old'], MASTERLESS_BOOT_GRACE_MS],
+    ['is short if the master has left', ['left', 'left', 'left'], MASTERLESS_BOOT_GRACE_MS],
+    ['ends if the master is fenced', ['fenced', 'fenced', 'fenced'], 0],
+  ] as const) {
+    it(title, () => assert.equal(computeBootWaitLimitMs(state, { nodeList, votes }), expected));
+  }
+});
 
 const ROLE = { id: 'm', type: 'ganeti-master', role: 'Stopped', disabled: false, containers: [], nodes: [] };
 

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { BOOT_GRACE_MS } from '../../../../src/cluster/rules/booting.ts';
+import { BOOT_GRACE_MS, MASTERLESS_BOOT_GRACE_MS } from '../../../../src/cluster/rules/booting.ts';
 import {
+  type BootFacts,
   computeElapsedFencingDelayMs,
   decideFencingDelay,
   type FencingDelayFacts,
@@ -36,18 +37,25 @@ const PAUSED = { isPaused: true };
 const HELD = { ...PAUSED, isHeld: true };
 const LATE = { isUnseen: true, hasTimeLeft: false };
 const REMOTE = { type: 'remote' };
+const ON: BootFacts = { power: 'on', nodeList: ['a', 'b', 'c'], votes: ['a', 'a'] };
+const OFF: BootFacts = { ...ON, power: 'off' };
 
 describe('the fencing of a lost node', () => {
   const cases: readonly (readonly [string, Given, string])[] = [
     ['goes on', {}, 'fence'],
     ['waits for a pause, however long', { ...PAUSED, hasTimeLeft: false }, 'pause'],
     ['waits after a restart', { isAfterRestart: true, isAnswering: true }, 'restart'],
-    ['waits briefly after a cold start, even without power', { isUnseen: true, power: 'off' }, 'boot'],
-    ['depends on the power after that', LATE, 'ask-power'],
-    ['waits for a node that has power', { ...LATE, power: 'on', waitedMs: BOOT_GRACE_MS - 1 }, 'boot'],
-    ['waits for a node whose BMC is silent', { ...LATE, power: 'no-answer' }, 'boot'],
+    ['waits briefly after a cold start, even without power', { isUnseen: true, boot: OFF }, 'boot'],
+    ['depends on the power after that', LATE, 'ask'],
+    ['waits for a node that has power', { ...LATE, boot: ON, waitedMs: BOOT_GRACE_MS - 1 }, 'boot'],
+    ['waits for a node whose BMC is silent', { ...LATE, boot: { ...ON, power: 'no-answer' } }, 'boot'],
     ['waits for a remote node that was never connected', { isUnseen: true, b: REMOTE }, 'boot'],
-    ['goes on for a node that stays off', { ...LATE, power: 'off' }, 'fence'],
+    ['goes on for a node that stays off', { ...LATE, boot: OFF }, 'fence'],
+    [
+      'goes on sooner if the others have no master',
+      { ...LATE, boot: { ...ON, votes: ['a', 'c'] }, waitedMs: MASTERLESS_BOOT_GRACE_MS },
+      'fence',
+    ],
     ['goes on after the time of a boot', { ...LATE, waitedMs: BOOT_GRACE_MS }, 'fence'],
     ['waits while the node answers', { isAnswering: true }, 'answers'],
     ['goes on when that time is over', { isAnswering: true, hasTimeLeft: false }, 'fence'],
@@ -89,7 +97,7 @@ describe('the fencing of a lost node', () => {
       const nodes = [pacemakerNode('a'), pacemakerNode('b', { online: false, unclean: true, ...given.b })];
       const state = clusterStateOf({ nodes, fenceEvents: [ASKED], ...given });
       const flags = { isPaused: false, isAnswering: false, isAfterRestart: false, isHeld: false };
-      const boot = { isUnseen: false, power: undefined, waitedMs: 0 };
+      const boot = { isUnseen: false, boot: undefined, waitedMs: 0 };
       const decision = decideFencingDelay({
         node: 'b',
         state,
