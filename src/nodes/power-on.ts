@@ -140,9 +140,10 @@ async function updateProvisionalRecords(
   const isOnline = ({ node }: { readonly node: string }): boolean => !ssconf.offlineNodes.includes(node);
 
   for (const record of causes.filter(isOnline)) {
-    const isAbsent =
-      ssconf.nodeList.includes(record.node) && findNode(cluster, record.node).state !== 'member';
-    if (isAbsent && isProvisionalRecord(record)) continue;
+    const mayBeOff =
+      ssconf.nodeList.includes(record.node) &&
+      isAbsentOrBeingFenced(findNode(cluster, record.node), env.clock.now());
+    if (mayBeOff && isProvisionalRecord(record)) continue;
 
     const property = formatOfflineCausePropertyName(record.node);
     warnIfFailed(env, await deleteProperty(env, property, PROPERTY_WRITE_TIMEOUT_MS));
@@ -157,6 +158,23 @@ async function updateProvisionalRecords(
       await storeCause(env, { node, cause, ...PROVISIONAL_RECORD });
     }
   }
+}
+
+/** Whether the node is no member, or is about to leave because it is being fenced. */
+function isAbsentOrBeingFenced({ state, fencings }: ClusterNode, nowMs: number): boolean {
+  const isBeingFenced = fencings.some(
+    ({ status, completedMs = nowMs }) =>
+      status !== 'failed' && Math.abs(nowMs - completedMs) < SHUTDOWN_SETTLES_MS,
+  );
+  return state !== 'member' || isBeingFenced;
+}
+
+/**
+ * Records that an administrator fences a node, so that it stays off even if the cluster loses power next.
+ * Scenario: `a-node-that-was-fenced-by-hand-just-before-a-power-cut-stays-off`.
+ */
+export function recordFencingByHand(env: Env, node: string): Promise<void> {
+  return storeCause(env, { node, cause: 'fenced-by-hand', ...PROVISIONAL_RECORD });
 }
 
 /** Returns how an administrator has switched the node off, unless its record already keeps it off. */
