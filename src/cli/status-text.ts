@@ -102,7 +102,7 @@ function formatMaster({
   const isCutOff = problems.some(
     ({ code, node }) => code === Reason.primaryNetworkLost && (node ?? ganeti) === ganeti,
   );
-  if (isCutOff) return `${ganeti}, which is cut off; the role cannot move while that node is up`;
+  if (isCutOff) return `${ganeti}, which is cut off from other nodes`;
 
   return `${ganeti}; the role could move to ${targets || 'no node'}`;
 }

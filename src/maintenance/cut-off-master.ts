@@ -1,10 +1,13 @@
-// Replaces a master that has lost its primary network. No successor can read the configuration of such a
-// master or stop its daemons, so the master asks to be fenced, and its successor verifies the fault.
+// Replaces a master that has lost its primary network. The master asks to be fenced or, if its guests must keep
+// running, only to be relieved of its role. Its successor verifies the fault.
 
-import { askPeersAboutMaster } from '../cluster/peers.ts';
+import { askCandidatesWhoIsMaster, askPeersAboutMaster, readOwnConfigSerial } from '../cluster/peers.ts';
+import { checkIfJobQueueIsDrained } from '../cluster/permission-context.ts';
 import { fenceNodeIfPermitted } from '../cluster/power.ts';
 import { listUnreachableMembers } from '../cluster/primary-network.ts';
 import { toFencingTarget } from '../cluster/rules/fencing-target.ts';
+import { readReplacementRequest } from '../cluster/rules/host-fault-attributes.ts';
+import { checkForNewerMaster } from '../cluster/rules/newer-master.ts';
 import { copyNodeWithSimulatedState, findNode } from '../cluster/rules/node.ts';
 import { listNodesUnderMaintenance } from '../cluster/rules/quorum.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
@@ -12,20 +15,28 @@ import { findMasterSuccessors } from '../cluster/rules/successors.ts';
 import { excludeNodes, findMajorityMaster } from '../cluster/rules/votes.ts';
 import { readDevicesFromProcDrbd } from '../drbd/devices.ts';
 import { isInSync } from '../drbd/rules/device.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { formatTruncatedList, parenthesize } from '../env/format.ts';
 import { readConfig } from '../ganeti/config.ts';
 import { readProtectedInstances } from '../health/instances.ts';
 import type { ClusterStatus } from '../health/observe.ts';
+import { observeSwitchoverTargets } from '../incidents/pacemaker.ts';
 import { predictStartRefusal } from '../master/retry-start.ts';
-import { explainBlockedMasterHandover, isFencingOfMasterDue } from '../master/rules/handover.ts';
+import { explainBlockedMasterHandover, isReplacementOfMasterDue } from '../master/rules/handover.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { MASTER_HANDOVER_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
+import { setPreferredNextMaster } from '../permissions/master.ts';
 import { setTimestampedAttribute } from '../permissions/records.ts';
-import { addFencingTargetConditions } from '../permissions/rules/context.ts';
+import {
+  addFencingTargetConditions,
+  addForbiddingConditions,
+  buildPermissionContext,
+} from '../permissions/rules/context.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
+import { readAdminOverrides } from '../permissions/stored-overrides.ts';
 import type { Problem } from '../problems/problem.ts';
 import { appendEvents } from '../state/event-log.ts';
 
@@ -67,18 +78,18 @@ export function findObstacleToOwnFencing(
 }
 
 /**
- * Fences a master that has asked for it, if this node is its first successor and reaches all members but the
- * master. Returns a problem if this node should fence the master, but cannot.
+ * Replaces a master that has asked for it, if this node is its first successor and reaches all members but the
+ * master. Returns a problem if this node should replace the master, but cannot.
  * Scenario: `a-primary-network-that-fails-for-all-nodes-moves-nothing`.
  */
-export async function fenceCutOffMaster(
+export async function replaceCutOffMaster(
   context: ActionContext & OwnNodeIdentity,
   cluster: ClusterSnapshot,
 ): Promise<Problem | undefined> {
   const { env, me, ssconf } = context;
   const { masterNode } = ssconf;
   const master = findNode(cluster, masterNode).pacemaker;
-  if (master === undefined || !isFencingOfMasterDue(master, env.clock.now())) return undefined;
+  if (master === undefined || !isReplacementOfMasterDue(master, env.clock.now())) return undefined;
 
   const successors = findMasterSuccessors(ssconf, cluster, await queryResourcePlacement(env, TIMEOUT_MS));
   if (successors?.able[0] !== me) return undefined;
@@ -87,20 +98,69 @@ export async function fenceCutOffMaster(
   const isOnlyMasterCutOff = unreachable.join() === masterNode;
   if (!isOnlyMasterCutOff) return undefined;
 
-  const refusal = await findObstacleToTakeover(context, cluster);
+  // Scenario: `a-cut-off-master-with-a-newer-configuration-keeps-its-role`.
+  const request = readReplacementRequest(master);
+  const isMasterAhead = (request?.serial ?? 0) > (readOwnConfigSerial(env) ?? 0);
+  const refusal = isMasterAhead
+    ? 'changes of its configuration would be lost'
+    : await findObstacleToTakeover(context, cluster);
   if (refusal !== undefined) {
     return explainBlockedMasterHandover(masterNode, `${me} could not replace it ${parenthesize(refusal)}`);
   }
 
-  // Close the request first, so that a fencing that fails is not repeated by every monitor.
+  // Close the request first, so that an attempt that fails is not repeated by every monitor.
   const closed = await setTimestampedAttribute(env, master.name, MASTER_HANDOVER_ATTRIBUTE, { word: 'over' });
   if (closed.kind === 'failed') return undefined;
 
+  const replaced =
+    request?.word === 'fence'
+      ? await fenceCutOffMaster(context, cluster)
+      : await requestRoleForThisNode(context, cluster);
+  return replaced.kind === 'failed' ? explainBlockedMasterHandover(masterNode, replaced.message) : undefined;
+}
+
+async function fenceCutOffMaster(
+  { env, ssconf }: ActionContext & OwnNodeIdentity,
+  cluster: ClusterSnapshot,
+): Promise<Attempt> {
   const because = 'it is the master, and has lost its primary network';
-  appendEvents(env, 'monitor', [{ event: 'fencing-requested', node: masterNode, because }]);
+  appendEvents(env, 'monitor', [{ event: 'fencing-requested', node: ssconf.masterNode, because }]);
+
   const resting = listNodesUnderMaintenance({ cluster, ganeti: undefined });
-  const fenced = await fenceNodeIfPermitted(env, ssconf, 'automatic', masterNode, resting);
-  return fenced.kind === 'failed' ? explainBlockedMasterHandover(masterNode, fenced.message) : undefined;
+  return await fenceNodeIfPermitted(env, ssconf, 'automatic', ssconf.masterNode, resting);
+}
+
+/** Asks Pacemaker to move the master role here. The start then needs the old master's consent. */
+async function requestRoleForThisNode(
+  { env, me, ssconf }: ActionContext & OwnNodeIdentity,
+  cluster: ClusterSnapshot,
+): Promise<Attempt> {
+  const { masterNode, clusterTags, nodeList } = ssconf;
+  const [targets, overrides, peers] = await Promise.all([
+    observeSwitchoverTargets(env, ssconf),
+    readAdminOverrides(env),
+    askCandidatesWhoIsMaster(env, ssconf, new Set(nodeList)),
+  ]);
+  const preference = targets?.preferences.get(me);
+  if (preference === undefined) return failure(`Pacemaker cannot start the role on ${me}`);
+
+  // The open offer makes the master withdraw the preference if the role does not move.
+  const opened = await setTimestampedAttribute(env, preference.node, MASTER_HANDOVER_ATTRIBUTE, {
+    word: 'open',
+  });
+  if (opened.kind === 'failed') return opened;
+
+  const facts = { clusterTags, cluster, overrides, nowMs: env.clock.now(), observedMs: cluster.observedMs };
+  const permissionContext = addForbiddingConditions(buildPermissionContext('automatic', facts), {
+    ...checkIfJobQueueIsDrained(env),
+    ...checkForNewerMaster(masterNode, peers),
+  });
+  const preferred = await setPreferredNextMaster(env, permissionContext, preference);
+  if (preferred.kind === 'failed') return preferred;
+
+  const text = `${masterNode} has lost its primary network, so the role moves to ${me}`;
+  appendEvents(env, 'monitor', [{ event: 'master-handed-over', to: me, text }]);
+  return preferred;
 }
 
 /**

@@ -2,10 +2,12 @@
 // role of a sick master to a healthy candidate. The code runs in the monitor of `ganeti-node`, because the
 // maintenance daemon may be the part that is broken.
 
+import { readOwnConfigSerial } from '../cluster/peers.ts';
 import { checkIfJobQueueIsDrained } from '../cluster/permission-context.ts';
 import {
   readHostFaultAttribute,
   readMasterHandoverAttribute,
+  readReplacementRequest,
 } from '../cluster/rules/host-fault-attributes.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readSetting } from '../cluster/rules/setting-tags.ts';
@@ -82,15 +84,16 @@ export async function reportHostFaultAndHandOverMaster(
   // Hand over the master role only if the previous monitor has found a fault on this host too, so that a
   // brief fault moves nothing.
   const isSickMaster = isMaster && sickness !== undefined && previousMark !== undefined;
-  const { problem, asksForFencing = false } = isSickMaster ? await giveUpRole(env, sickness) : {};
-  await updateFencingRequest(env, pacemaker, asksForFencing);
+  const { problem, request } = isSickMaster ? await giveUpRole(env, sickness) : {};
+  await updateReplacementRequest(env, pacemaker, request);
   return problem;
 }
 
 interface HandoverOutcome {
   /** Why the master still has its role. */
   readonly problem?: Problem;
-  readonly asksForFencing?: boolean;
+  /** How a master without its primary network asks to be replaced. */
+  readonly request?: { readonly word: 'fence' | 'move'; readonly serial?: number };
 }
 
 /** Takes the next step by which a sick master gives up its role. */
@@ -116,17 +119,38 @@ async function giveUpRole(env: Env, sickness: HostFault): Promise<HandoverOutcom
       return { problem: explain(obstacle) };
     }
 
-    case 'ask-for-fencing': {
-      const refusal = findPermissionRefusal(buildHandoverContext(env, status), 'move-master-role');
-      const obstacle = refusal?.text ?? findObstacleToOwnFencing(env, status);
-      if (obstacle !== undefined) return { problem: explain(`it would have to be fenced, and ${obstacle}`) };
-
-      return {
-        problem: explain('it waits for a successor to confirm the fault and fence it'),
-        asksForFencing: true,
-      };
-    }
+    case 'ask-for-replacement':
+      return chooseReplacement(env, status, decision.waitsForJobs);
   }
+}
+
+/**
+ * Chooses how a master without its primary network is replaced. Fencing is preferred, because it also moves the
+ * guests, which may have lost their network too.
+ */
+function chooseReplacement(env: Env, status: ClusterStatus, waitsForJobs: boolean): HandoverOutcome {
+  const explain = (why: string): Problem => explainBlockedMasterHandover(status.me, why);
+  const refusal = findPermissionRefusal(buildHandoverContext(env, status), 'move-master-role');
+  if (refusal !== undefined) return { problem: explain(refusal.text) };
+
+  const obstacle = findObstacleToOwnFencing(env, status);
+  if (obstacle === undefined) {
+    return {
+      problem: explain('it waits for a successor to confirm the fault and fence it'),
+      request: { word: 'fence' },
+    };
+  }
+
+  const serial = readOwnConfigSerial(env);
+  if (serial === undefined) return { problem: explain('its configuration cannot be read') };
+  if (waitsForJobs && hasUnfinishedJobFile(env.files)) return { problem: explain('a job has to end') };
+
+  return {
+    problem: explain(
+      `it waits for a successor with its configuration (serial ${serial}), and is not fenced, because ${obstacle}`,
+    ),
+    request: { word: 'move', serial },
+  };
 }
 
 /** Returns the permission context, with the queue's drain flag from its file, because luxid may be down. */
@@ -134,17 +158,18 @@ function buildHandoverContext(env: Env, { plan }: ClusterStatus): PermissionCont
   return addForbiddingConditions(plan.permissionContext, checkIfJobQueueIsDrained(env));
 }
 
-/** Sets or withdraws the request of this node to be fenced by its successor. */
-async function updateFencingRequest(
+/** Sets or withdraws the request of this node to be replaced by its successor. */
+async function updateReplacementRequest(
   env: Env,
   node: PacemakerNode | undefined,
-  isWanted: boolean,
+  wanted: HandoverOutcome['request'],
 ): Promise<void> {
-  const isSet = readMasterHandoverAttribute(node)?.word === 'fence';
-  if (node === undefined || isSet === isWanted) return;
+  const current = readReplacementRequest(node);
+  const isUnchanged = current?.word === wanted?.word && current?.serial === wanted?.serial;
+  if (node === undefined || isUnchanged) return;
 
-  const written = isWanted
-    ? await setTimestampedAttribute(env, node.name, MASTER_HANDOVER_ATTRIBUTE, { word: 'fence' })
+  const written = wanted
+    ? await setTimestampedAttribute(env, node.name, MASTER_HANDOVER_ATTRIBUTE, wanted)
     : await deleteAttributeOnNode(env, node.name, MASTER_HANDOVER_ATTRIBUTE);
   warnIfFailed(env, written);
 }

@@ -22,6 +22,7 @@ import {
   trackProbedFault,
 } from '../state/host-faults.ts';
 import { readMasterRoleRunState } from '../state/run-state.ts';
+import { listCutOffFollowers } from './rules/claim.ts';
 import { describeLostPrimaryNetwork, findGracePeriodMs, isRecoveryWaiting } from './rules/probed-faults.ts';
 import type { OwnNodeIdentity } from './rules/role.ts';
 
@@ -69,7 +70,11 @@ export async function findLastingFault(
   broken: BrokenDaemon | undefined,
 ): Promise<HostFault | undefined> {
   const { me, ssconf } = self;
-  const isCutOff = await isCutOffFromPrimaryNetwork(env, self, cluster);
+
+  // The silence of a node that is known to have lost its own link says nothing about this host.
+  const followers = listCutOffFollowers(cluster, me);
+  const states = cluster.states.filter(({ node }) => !followers.includes(node));
+  const isCutOff = await isCutOffFromPrimaryNetwork(env, self, { states });
 
   const lastedMs = trackProbedFault(env, isCutOff ? 'network' : broken?.daemon);
   const graceMs = findGracePeriodMs({

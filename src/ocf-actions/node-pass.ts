@@ -249,7 +249,7 @@ async function handleSickness(
   return { reasons: [probed?.problem, problem].filter((found) => found !== undefined), needsRecheck: true };
 }
 
-/** Removes what keeps this node from taking the master role: a cut-off master, or an earlier failed start. */
+/** Removes what keeps the master role from moving: a member without its primary network, or a failed start. */
 async function prepareSuccession(pass: NodePass, cluster?: ClusterSnapshot): Promise<PartReport> {
   const { env, ssconf, trigger } = pass;
   if (cluster?.answer.kind !== 'ok') return { reasons: [], needsRecheck: false };
@@ -260,10 +260,15 @@ async function prepareSuccession(pass: NodePass, cluster?: ClusterSnapshot): Pro
     await retryFailedStart(pass, cluster);
   }
 
+  if (hasLostPrimaryNetwork(findNode(cluster, pass.me).pacemaker)) {
+    const { answerClaim } = await import('../master/claim.ts');
+    await answerClaim(env, pass, cluster);
+  }
+
   const isMasterCutOff = hasLostPrimaryNetwork(findNode(cluster, ssconf.masterNode).pacemaker);
   if (isMasterCutOff && trigger === 'monitor') {
-    const { fenceCutOffMaster } = await import('../maintenance/cut-off-master.ts');
-    const problem = await fenceCutOffMaster(pass, cluster);
+    const { replaceCutOffMaster } = await import('../maintenance/cut-off-master.ts');
+    const problem = await replaceCutOffMaster(pass, cluster);
     if (problem !== undefined) return { reasons: [problem], needsRecheck: true };
   }
 

@@ -31,6 +31,9 @@ export const UNHEALTHY_NODE_ATTRIBUTE = 'ganeti-sick';
 /** The attribute by which an unhealthy master hands over the master role. It is set on both nodes. */
 export const MASTER_HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 
+/** The attribute by which a successor claims the master role. A cut-off member consents by copying it. */
+export const MASTER_CLAIM_ATTRIBUTE = 'ganeti-master-claim';
+
 export const CRM_TIMEOUT_MS = 10_000;
 
 /** Whether the connection to a remote node is disabled. Returns false if Pacemaker does not answer. */

@@ -39,7 +39,7 @@ export async function healCorosync(lab: Lab, host: string): Promise<void> {
   await lab.exec(host, 'nft add table inet lab_corosync; nft delete table inet lab_corosync');
 }
 
-/** Drops all traffic of a host on the primary network, until it boots. The second network keeps working. */
+/** Drops all traffic of a host on the primary network, until `healPrimaryNetwork` or a boot. */
 export async function cutPrimaryNetwork(lab: Lab, host: string): Promise<void> {
   const chain = (hook: string, match: string): string =>
     `chain ${hook} { type filter hook ${hook} priority -5; ${match} 192.0.2.0/24 drop; }`;
@@ -48,4 +48,8 @@ export async function cutPrimaryNetwork(lab: Lab, host: string): Promise<void> {
     chain('output', `oif ${clusterDevice} ip daddr`),
   ];
   await lab.exec(host, ['nft', '-f', '-'], { input: `table inet lab_primary {\n${chains.join('\n')}\n}\n` });
+}
+
+export async function healPrimaryNetwork(lab: Lab, host: string): Promise<void> {
+  await lab.exec(host, 'nft delete table inet lab_primary');
 }

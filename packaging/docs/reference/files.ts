@@ -185,6 +185,7 @@ const CIB_ENTRIES = {
   'ganeti-name': 'The name of the node in Ganeti, if it differs.',
   'ganeti-master-*': 'Whether the node may take the master role, and recent moves of that role.',
   'ganeti-queue-drained': 'A switchover has drained the job queue.',
+  'ganeti-master-claim': "A successor's claim, or a cut-off node's consent.",
   'ganeti-sick': 'When the node became unable to work as master.',
   'ganeti-going-down': 'The node is about to shut down.',
   'ganeti-may-go-down': 'The master has nothing left to migrate from the node.',

@@ -5,17 +5,21 @@ import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../pacem
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { HOST_FAULT_LOCATIONS, type HostFaultLocation } from '../../state/host-faults.ts';
 
-/** A node attribute of the form `SECONDS:WORD`. */
+/** A node attribute of the form `SECONDS:WORD` or `SECONDS:WORD:SERIAL`. */
 interface NodeMark<Word> {
   /** When the attribute was set, in milliseconds since the epoch. */
   readonly atMs: number;
   readonly word: Word;
+  /** The serial of the node's configuration. */
+  readonly serial?: number;
 }
 
 function readMark<Word>(value: string | undefined, words: readonly Word[]): NodeMark<Word> | undefined {
-  const [, seconds, text] = /^(\d+):(.+)$/.exec(value ?? '') ?? [];
+  const [, seconds, text, serial] = /^(\d+):([^:]+)(?::(\d+))?$/.exec(value ?? '') ?? [];
   const word = words.find((known) => known === text);
-  return word === undefined ? undefined : { atMs: 1_000 * Number(seconds), word };
+  if (word === undefined) return undefined;
+
+  return { atMs: 1_000 * Number(seconds), word, ...(serial !== undefined && { serial: Number(serial) }) };
 }
 
 /** Returns the fault that a node reports, if any: which part is broken, and since when. */
@@ -44,10 +48,18 @@ export function hasLostPrimaryNetwork(node: PacemakerNode | undefined): boolean 
  * when the node gave up the role or was offered it.
  * - `open`: the node has been offered the role, and Pacemaker may still move it there.
  * - `fence`: the node is a master without its primary network, and asks its successor to fence it.
+ * - `move`: such a master must keep its power, and asks a successor that has its serial to take the role.
  * - `over`: no offer to the node is pending.
  */
 export function readMasterHandoverAttribute(
   node: PacemakerNode | undefined,
-): NodeMark<'open' | 'fence' | 'over'> | undefined {
-  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['open', 'fence', 'over'] as const);
+): NodeMark<'open' | 'fence' | 'move' | 'over'> | undefined {
+  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['open', 'fence', 'move', 'over'] as const);
+}
+
+/** Returns the request of a master without its primary network to be replaced, if it has made one. */
+export function readReplacementRequest(
+  node: PacemakerNode | undefined,
+): NodeMark<'fence' | 'move'> | undefined {
+  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['fence', 'move'] as const);
 }

@@ -72,9 +72,7 @@ export function findMasterSuccessors(
   for (const node of others) {
     const { pacemaker } = findNode(cluster, node);
     const obstacle =
-      findNodeObstacle(pacemaker, node, ssconf) ??
-      findNetworkObstacle(node, ssconf, cluster) ??
-      findPlacementObstacle(pacemaker, role, allowed);
+      findNodeObstacle(pacemaker, node, ssconf) ?? findPlacementObstacle(pacemaker, role, allowed);
     if (obstacle === undefined) {
       able.push(node);
     } else {
@@ -151,23 +149,10 @@ function findNodeObstacle(
   if (offlineNodes.includes(node)) return notInService('offline in Ganeti');
   if (!masterCandidates.includes(node)) return { kind: 'no-candidate', why: 'no master candidate' };
 
+  if (hasLostPrimaryNetwork(seen)) return notInService('without its primary network');
+
   const folder = findUnwritableDirectory(seen);
   return folder === undefined ? undefined : notInService(`cannot write below ${folder}`);
-}
-
-/** Finds a lost primary network on this node, or on a candidate whose configuration it would have to read. */
-function findNetworkObstacle(
-  node: string,
-  { masterNode, masterCandidates }: SsconfFacts,
-  cluster: Pick<ClusterSnapshot, 'states'>,
-): FoundObstacle {
-  const cutOff = [node, ...masterCandidates].find(
-    (candidate) => candidate !== masterNode && hasLostPrimaryNetwork(findNode(cluster, candidate).pacemaker),
-  );
-  if (cutOff === undefined) return undefined;
-
-  const why = cutOff === node ? 'without its primary network' : `cannot reach the candidate ${cutOff}`;
-  return { kind: 'not-in-service', why };
 }
 
 function findPlacementObstacle(

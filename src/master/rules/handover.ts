@@ -6,6 +6,7 @@ import {
   hasLostPrimaryNetwork,
   readHostFaultAttribute,
   readMasterHandoverAttribute,
+  readReplacementRequest,
 } from '../../cluster/rules/host-fault-attributes.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
@@ -41,11 +42,11 @@ const MAX_NODES = 3;
 
 /**
  * What a master with a local fault does about its role: nothing yet, keep it anyway, offer it to other
- * nodes, or ask to be fenced because they cannot reach it.
+ * nodes, or ask to be replaced because it cannot reach them.
  */
 export type MasterHandoverDecision =
   | { readonly kind: 'wait' }
-  | { readonly kind: 'ask-for-fencing' }
+  | { readonly kind: 'ask-for-replacement'; readonly waitsForJobs: boolean }
   | { readonly kind: 'stay'; readonly problem: Problem }
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
 
@@ -85,21 +86,21 @@ export function decideMasterHandover(
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
   const sinceMs = (sick.word.startsWith('ganeti-') ? sick.atMs : nowMs) - REST_MS;
   const tried = cluster.states
-    .filter(({ pacemaker }) => readMasterHandoverAttribute(pacemaker)?.word !== 'fence')
+    .filter(({ pacemaker }) => readReplacementRequest(pacemaker) === undefined)
     .filter(({ pacemaker }) => (readMasterHandoverAttribute(pacemaker)?.atMs ?? 0) > sinceMs)
     .map(({ node }) => node);
   const untried = successors.able.filter((node) => !tried.includes(node));
-  const wasFencingTried = sick.word === 'network' && tried.includes(masterNode);
-  if (wasFencingTried || untried.length === 0 || tried.length >= MAX_NODES) {
+  const wasReplacementTried = sick.word === 'network' && tried.includes(masterNode);
+  if (wasReplacementTried || untried.length === 0 || tried.length >= MAX_NODES) {
     return stay(`a handover was attempted recently between ${tried.join(', ')}`);
   }
-
-  if (sick.word === 'network') return { kind: 'ask-for-fencing' };
 
   // Do not wait for running jobs if a node is fenced, because its guests need a working master to be
   // restarted.
   const waitsForJobs =
     findNodesWithState(cluster, 'fenced').size === 0 && nowMs - sick.atMs < WAIT_FOR_JOBS_MS;
+  if (sick.word === 'network') return { kind: 'ask-for-replacement', waitsForJobs };
+
   return { kind: 'offer', to: untried, waitsForJobs };
 }
 
@@ -119,7 +120,10 @@ function findHandoverObstacle(
   // A successor must be able to win Ganeti's vote, because `--no-voting` is never used while the old master
   // is up.
   // Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
-  const voters = filterVotersForNewMaster([...findNodesWithState(cluster, 'member')], cluster, ssconf);
+  const members = [...findNodesWithState(cluster, 'member')].filter(
+    (node) => node === ssconf.masterNode || !hasLostPrimaryNetwork(findNode(cluster, node).pacemaker),
+  );
+  const voters = filterVotersForNewMaster(members, cluster, ssconf);
   if (!hasEnoughNodesForMasterVote(ssconf.nodeList.length, voters.size)) {
     return "too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote";
   }
@@ -140,15 +144,15 @@ function findHandoverObstacle(
 }
 
 /**
- * How long the master's request to be fenced must have stood. When a network returns after a general failure,
+ * How long the master's request to be replaced must have stood. When a network returns after a general failure,
  * the master's link may merely be the last one to come up.
  */
-const FENCING_REQUEST_MS = 30_000;
+const REQUEST_MS = 30_000;
 
-/** Whether a master is still without its primary network, and has been asking to be fenced for long enough. */
-export function isFencingOfMasterDue(master: PacemakerNode, nowMs: number): boolean {
-  const request = readMasterHandoverAttribute(master);
-  const hasAsked = request?.word === 'fence' && Math.abs(nowMs - request.atMs) >= FENCING_REQUEST_MS;
+/** Whether a master is still without its primary network, and has been asking to be replaced for long enough. */
+export function isReplacementOfMasterDue(master: PacemakerNode, nowMs: number): boolean {
+  const request = readReplacementRequest(master);
+  const hasAsked = request !== undefined && Math.abs(nowMs - request.atMs) >= REQUEST_MS;
   return hasAsked && hasLostPrimaryNetwork(master);
 }
 

@@ -1,11 +1,12 @@
 // The master is a member but cannot work: it has lost its primary network, or its luxid hangs.
 
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { PROTECTED_INSTANCES_FILE } from '../../../src/env/paths.ts';
 import { runSetup } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { addSecondNetwork, cutPrimaryNetwork } from '../links.ts';
+import { addSecondNetwork, cutPrimaryNetwork, healPrimaryNetwork } from '../links.ts';
 import { bootAndReadmit, DAEMON_UTIL } from './drill-lab.ts';
 import { assertNeverRestarted, guestDrillsOn, readStatusText } from './guest-drills.ts';
 
@@ -17,8 +18,7 @@ drill(
   'a master without its primary network is named, fenced and replaced',
   { shop: 'master', wiki: 'third' },
   async ({ lab, client, master, second, t }) => {
-    await addSecondNetwork(lab);
-    await runSetup(lab);
+    await ensureTwoLinks(lab);
     await waitForOutput(
       lab,
       master,
@@ -39,6 +39,54 @@ drill(
 
     await bootAndReadmit(lab, master);
     return { fenced: [master], offlined: [master] };
+  },
+);
+
+drill(
+  'a cut-off master with an unprotected guest hands over without fencing',
+  { shop: 'master' },
+  async ({ lab, client, master, second }) => {
+    const suspension = 'shop ganeti:watcher:autorepair:suspend';
+    await ensureTwoLinks(lab);
+    await lab.exec(master, `gnt-instance add-tags ${suspension}`);
+    const countProtected = `gnt-ha check --all; echo protected=$(grep -c ^shop ${PROTECTED_INSTANCES_FILE})`;
+    await waitForOutput(lab, master, countProtected, /over 2 links.*protected=0/s);
+
+    await cutPrimaryNetwork(lab, master);
+    await waitForOutput(lab, second, 'crm_mon -1A', /ganeti-master-claim/);
+    await waitForOutput(lab, second, 'crm_mon -1A', new RegExp(`ganeti-master\\s.*Started (?!${master})`));
+    await lab.exec(master, '! pidof ganeti-luxid ganeti-wconfd');
+
+    await healPrimaryNetwork(lab, master);
+    await lab.exec(await masterOf(lab), `gnt-instance remove-tags ${suspension}`);
+    await client.waitUntilHeard('shop', { timeoutMs: TIMEOUT_MS });
+    assertNeverRestarted(client, 'shop');
+    return { isLabSpent: true };
+  },
+);
+
+drill(
+  'a cut-off candidate consents to the successor of a dead master',
+  { shop: 'master', wiki: 'third' },
+  async ({ lab, client, master, second, third }) => {
+    await ensureTwoLinks(lab);
+    await cutPrimaryNetwork(lab, third);
+    await waitForOutput(lab, second, 'crm_mon -1A', /ganeti-sick.*network/);
+
+    // The survivors tell whose link is down by the time between their reports.
+    await sleep(40_000);
+    await lab.kill(master);
+    await waitForOutput(lab, second, 'crm_mon -1A', new RegExp(`ganeti-master\\s.*Started ${second}`));
+    await client.waitUntilHeard('shop', { timeoutMs: TIMEOUT_MS });
+    await lab.exec(third, `grep ^${second} /var/lib/ganeti/ssconf_master_node`);
+
+    await healPrimaryNetwork(lab, third);
+    await client.waitUntilHeard('wiki', { timeoutMs: TIMEOUT_MS });
+    assertNeverRestarted(client, 'wiki');
+
+    await bootAndReadmit(lab, master);
+    const refusal = { resource: 'ganeti-master', action: 'start', reason: 'GNH104' } as const;
+    return { fenced: [master], offlined: [master], failures: [refusal], isLabSpent: true };
   },
 );
 
@@ -75,6 +123,14 @@ drill(
     return { fenced: [master], offlined: [master], offlineNow: [master], failures: [refusal] };
   },
 );
+
+async function ensureTwoLinks(lab: Lab): Promise<void> {
+  const { stdout } = await lab.exec('h1', 'cat /etc/corosync/corosync.conf');
+  if (stdout.includes('ring1_addr')) return;
+
+  await addSecondNetwork(lab);
+  await runSetup(lab);
+}
 
 async function waitForOutput(lab: Lab, host: string, command: string, wanted: RegExp): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {

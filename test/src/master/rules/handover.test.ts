@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decideMasterHandover, isFencingOfMasterDue } from '../../../../src/master/rules/handover.ts';
+import { decideMasterHandover, isReplacementOfMasterDue } from '../../../../src/master/rules/handover.ts';
 import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import { NOW, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
@@ -68,25 +68,27 @@ test('the role stays if the nodes that can store a new ssconf are no majority', 
   assert.equal(decide({ a: sick('/run'), b: {}, c: 'fenced' }), 'offer b despite jobs');
 });
 
-test('a master without its primary network asks to be fenced, but only once in 15 minutes', () => {
+test('a master without its primary network asks to be replaced, but only once in 15 minutes', () => {
   const others = { b: {}, c: {} };
-  assert.equal(decide({ a: sick('network'), ...others }), 'ask-for-fencing');
-  assert.equal(decide({ a: { ...sick('network'), ...tried(5, 'fence') }, ...others }), 'ask-for-fencing');
+  assert.equal(decide({ a: sick('network'), ...others }), 'ask-for-replacement');
+  assert.equal(decide({ a: { ...sick('network'), ...tried(5, 'fence') }, ...others }), 'ask-for-replacement');
   assert.match(decide({ a: { ...sick('network'), ...tried(899) }, ...others }), /attempted recently/);
 });
 
 test('a master that cannot vote stays unless the other nodes are a majority', () => {
   assert.match(decide({ a: sick('network'), b: {} }), /would lose Ganeti's vote/);
   assert.match(decide({ a: sick('network'), b: {}, c: 'fenced' }), /would lose Ganeti's vote/);
+  assert.match(decide({ a: sick('network'), b: {}, c: sick('network') }), /would lose Ganeti's vote/);
   assert.equal(decide({ a: sick('ganeti-luxid'), b: {}, c: 'fenced' }), 'offer b despite jobs');
 });
 
-test('a master is fenced only if it has asked for that 30 s ago, and is still cut off', () => {
+test('a master is replaced only if it has asked for that 30 s ago, and is still cut off', () => {
   const isDue = (attributes: Record<string, string>): boolean =>
-    isFencingOfMasterDue(pacemakerNode('a', { attributes }), NOW);
+    isReplacementOfMasterDue(pacemakerNode('a', { attributes }), NOW);
 
   assert.equal(isDue({ ...sick('network'), ...tried(30, 'fence') }), true);
   assert.equal(isDue({ ...sick('network'), ...tried(29, 'fence') }), false);
   assert.equal(isDue({ ...sick('network'), ...tried(30) }), false);
+  assert.equal(isDue({ ...sick('network'), ...tried(30, 'move:12') }), true);
   assert.equal(isDue(tried(30, 'fence')), false);
 });

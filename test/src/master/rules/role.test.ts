@@ -33,10 +33,17 @@ import {
 } from '../../../../src/master/rules/stop.ts';
 import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
 import { describeBadSsconf, describeNodeWithoutCluster } from '../../../../src/ocf/local-file-problems.ts';
+import { UNHEALTHY_NODE_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
 import { formatProblem } from '../../../../src/problems/problem.ts';
-import { clusterOf, type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
+import {
+  clusterOf,
+  pacemakerNode,
+  type StateText,
+  snapshotOf,
+  stateOf,
+} from '../../cluster/rules/small-snapshot.ts';
 
 interface Case extends Partial<OnDemandRoleFacts> {
   readonly local?: Partial<LocalRoleFacts>;
@@ -107,6 +114,7 @@ function decided<T>(
   };
   let snapshot: RoleFacts = {
     nowMs: 1,
+    wallClockMs: 100_000,
     acceptsOldConfig: given.acceptsOldConfig ?? false,
     simulated: {},
     runState: 'started',
@@ -185,10 +193,11 @@ table('an unconfirmed master without luxid reports', role, NO_LUXID, [
 
 function start(given: Case): string {
   const limits = { confirmation: 0, manualFailover: 0, preconditions: 0, ...given.limits };
-  const { actions, refusal, wait } = decided(given, (snapshot) => decideStart(snapshot, limits));
+  const { actions, refusal, wait, consent } = decided(given, (snapshot) => decideStart(snapshot, limits));
   const steps = actions.map((action) =>
     'noVoting' in action && action.noVoting ? `${action.do} --no-voting` : String(action.do),
   );
+  if (consent !== undefined) steps.unshift(`consent(${Object.values(consent).join(' ')})`);
   if (refusal !== undefined) steps.push(formatProblem(refusal));
   if (wait !== undefined) steps.push('wait', wait.for);
   return steps.join(' ');
@@ -202,6 +211,45 @@ const NEWER: Case = { confd: { c: ['b', 11] } };
 const LEFT: Case = { nodes: { b: 'fenced', c: 'left' } };
 const DEAD_MASTER: Case = { ...ELSEWHERE, nodes: { b: 'fenced', c: 'member' }, confd: { c: ['b', 10] } };
 const MANUAL: Case = { limits: { manualFailover: 2 } };
+
+/** Returns a cluster in which `cutOff` has lost its primary network, and no other node is silent. */
+function besideCutOff(cutOff: string, nodes: Record<string, NodeStateName>): Case {
+  const all = Object.entries({ a: 'member', ...nodes });
+  const seen = all.map(([name, state]) =>
+    pacemakerNode(name, {
+      online: state === 'member',
+      attributes: name === cutOff ? { [UNHEALTHY_NODE_ATTRIBUTE]: '1:network' } : {},
+    }),
+  );
+  const answers = all.filter(([name]) => name !== cutOff).map(([name]) => [name, ['b', 10]] as const);
+  return { nodes, pacemaker: { nodes: seen }, confd: Object.fromEntries(answers) };
+}
+
+const ONE_OF_THREE = besideCutOff('c', { b: 'fenced', c: 'member' });
+const ONE_OF_FIVE = besideCutOff('c', { b: 'fenced', c: 'member', d: 'member', e: 'member' });
+const TWO_CANDIDATES: Case = { ssconf: { masterNode: 'b', masterCandidates: ['a', 'b'] } };
+table('a start beside a member without its primary network', start, ELSEWHERE, [
+  ['needs the consent of a candidate', ONE_OF_FIVE, `consent(a 10 false c) ${FAILOVER}`],
+  ['does without it with --accept-old-config', { ...ONE_OF_FIVE, ...ALLOW }, FAILOVER],
+  ['does not ask a regular node', { ...ONE_OF_FIVE, ...TWO_CANDIDATES }, FAILOVER],
+  [
+    'asks it if the vote is skipped',
+    { ...ONE_OF_THREE, ...TWO_CANDIDATES },
+    `consent(a 10 true c) ${NO_VOTING}`,
+  ],
+  ['still needs the serials of the others', { ...ONE_OF_FIVE, confd: {} }, /^GNH104 .* from d, e,/],
+  [
+    'needs the consent of the old master',
+    besideCutOff('b', { b: 'member', c: 'member' }),
+    `consent(a 10 false b) ${FAILOVER}`,
+  ],
+  [
+    'never skips the vote beside that master',
+    besideCutOff('b', { b: 'member' }),
+    /^GNH105 b .*b without its primary network/,
+  ],
+]);
+
 table('a start on another node than the master', start, DEAD_MASTER, [
   ['takes the role from a fenced master', {}, FAILOVER],
   ['needs a master candidate', { ssconf: { masterNode: 'b', masterCandidates: ['b', 'c'] } }, /^GNH101 a /],
