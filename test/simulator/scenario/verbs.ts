@@ -1,12 +1,10 @@
 // The commands of a scenario. Those for faults and for instances are in faults.ts and instance-verbs.ts.
 
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
-import { prepareHostForShutdown } from '../../../src/maintenance/shutdown.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { RAPI_BOUND_FILE } from '../ganeti/daemons.ts';
 import { BROKEN_MAINTD_FILE } from '../ganeti/ganeti.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
-import { exited } from '../pacemaker/crm-tools.ts';
 import type { SimHost } from '../world/world.ts';
 import {
   checkName,
@@ -15,13 +13,13 @@ import {
   onOffVerb,
   parseDurationArgument,
   parseHostArgument,
-  type SimCluster,
   type Verb,
   VerbError,
   type Verbs,
 } from './cluster.ts';
 import { faultVerbs } from './faults.ts';
 import { instanceVerbs } from './instance-verbs.ts';
+import { powerOffBySystemd } from './poweroff.ts';
 import { receiverVerbs } from './receiver.ts';
 
 /** The interval of ganeti-watcher in /etc/cron.d/ganeti. */
@@ -120,33 +118,6 @@ const hostVerbs: Verbs = {
 };
 
 /** Commands for Pacemaker. */
-function powerOffBySystemd({ world, ganeti, pacemaker }: SimCluster, host: SimHost, delayMs: number): void {
-  world.start(host, {
-    vars: {},
-    timeoutMs: 27 * 60_000,
-    run: async (env) => {
-      const run: typeof env.run = async (command) => {
-        if (command.args.includes('list-jobs')) return exited(0, '512 poweroff.target start waiting\n');
-        if (command.program !== 'poweroff') return await env.run(command);
-
-        world.powerOff(host);
-        return await new Promise(() => undefined);
-      };
-      await prepareHostForShutdown({
-        ...env,
-        run,
-        log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`),
-      });
-      if (delayMs > 0) await env.clock.sleep(delayMs);
-
-      for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const) {
-        ganeti.stopDaemon(host.name, daemon);
-      }
-      pacemaker.shutdownHost(host.name);
-    },
-  });
-}
-
 const pacemakerVerbs: Verbs = {
   shutdown: forEachHost('HOST…', 'the host shuts down cleanly', ({ pacemaker }, { name }) =>
     pacemaker.shutdownHost(name),
