@@ -67,10 +67,11 @@ function computeLimitUnderMasterMs(
     return isFenced ? 0 : MASTERLESS_BOOT_GRACE_MS;
   }
 
-  // If the nodes agree and are still too few, Ganeti alone would wait for the booting node as well.
+  // If the nodes agree, but are too few or lack their master, Ganeti alone would wait as well.
   const supporters = votes.filter((vote) => vote === undefined || vote === master).length;
-  const isOutvoted = supporters < votes.length && !hasEnoughNodesForMasterVote(nodeList.length, supporters);
-  return isOutvoted ? MASTERLESS_BOOT_GRACE_MS : BOOT_GRACE_MS;
+  const isUndisputed = supporters === votes.length;
+  const canWork = node?.unclean !== true && hasEnoughNodesForMasterVote(nodeList.length, supporters);
+  return isUndisputed || canWork ? BOOT_GRACE_MS : MASTERLESS_BOOT_GRACE_MS;
 }
 
 /** Whether one of these fencings waits for its node to boot. Pacemaker starts no resource meanwhile. */

@@ -30,6 +30,11 @@ describe('the wait for a booting node', () => {
     ['is full if a silent node could complete the majority', ['up', 'up', undefined, 'old'], BOOT_GRACE_MS],
     ['is full if no node answers', [undefined, undefined], BOOT_GRACE_MS],
     ['is short if an outdated node costs the majority', ['up', 'up', 'old'], MASTERLESS_BOOT_GRACE_MS],
+    [
+      'is short if a former master is up while the master boots',
+      ['slow', 'slow', 'slow', 'old'],
+      MASTERLESS_BOOT_GRACE_MS,
+    ],
     ['is short if the master has left', ['left', 'left', 'left'], MASTERLESS_BOOT_GRACE_MS],
     ['ends if the master is fenced', ['fenced', 'fenced', 'fenced'], 0],
   ] as const) {
