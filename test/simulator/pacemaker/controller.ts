@@ -53,9 +53,11 @@ export class Controller {
   #scheduleTransition(partition: Partition, ms: number): void {
     partition.timer?.cancel();
 
-    const { clock, polling } = this.#cluster.world;
-    // With a dead BMC, the retries of the fencing never end.
-    const timers = ms === RETRY_MS ? polling : clock;
+    // With a dead BMC, the retries of the fencing never end. Other retries stay exact, because they time a delay.
+    const { world, faults } = this.#cluster;
+    const isBmcDead = (name: string): boolean => faults.fence?.(name, 0)?.ok === false;
+    const isEndlessRetry = ms === RETRY_MS && [...partition.attempts.keys()].some(isBmcDead);
+    const timers = isEndlessRetry ? world.polling : world.clock;
     partition.timer = timers.after(ms, () => {
       if (partition.isPlanning || partition.hasEnded) return;
 
