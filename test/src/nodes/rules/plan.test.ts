@@ -306,9 +306,21 @@ describe('the slots of offline nodes', () => {
     it(title, () => {
       const node = { offline: changedMs !== undefined, changedMs };
       const { input } = planNodePass(snapshotOf({ trigger: 'master-start', node, ...changes }));
-      assert.deepEqual(listNodesCountedAgainstLimit(input), expected);
+      assert.deepEqual(
+        listNodesCountedAgainstLimit({ ...input, limit: { kind: 'count', count: 1 } }),
+        expected,
+      );
     });
   }
+
+  it('count against the default limit only while the node is missing', () => {
+    const { input } = planNodePass(snapshotOf({ node: { offline: true, changedMs: NOW } }));
+    const others = input.states.filter(({ node }) => node !== 'b');
+    const missing = { node: 'b', state: 'left', reasons: [] } as const;
+
+    assert.deepEqual(listNodesCountedAgainstLimit(input), []);
+    assert.deepEqual(listNodesCountedAgainstLimit({ ...input, states: [...others, missing] }), ['b']);
+  });
 });
 
 it('in all snapshots, only nodes that ganeti-ha marked offline are changed back', () => {
