@@ -105,6 +105,10 @@ drill(
     await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
 
     await Promise.all(lab.hosts.filter((host) => host !== primary).map((host) => lab.boot(host)));
+
+    // Unlike a real BMC, the lab's reports power after a shutdown, so the node would get the time of a boot.
+    await lab.exec(secondary, ['/usr/local/sbin/lab-bmc', 'off', primary]);
+
     const resume = "crm_mon -1 | grep -q 'partition with quorum' && gnt-ha resume --yes";
     await lab.waitFor('the end of the pause', () => lab.exec(secondary, resume), 300_000, 3_000);
     await lab.waitFor('a master', () => lab.ganetiMaster(), 300_000);
