@@ -41,6 +41,16 @@ export async function queryLuxid<Row extends readonly unknown[]>(
   );
 }
 
+/** Submits a job, and returns its ID. `gnt-debug submit-job` would replace the opcodes' reason trails. */
+export async function submitJobToLuxid(lab: Lab, host: string, opcodes: readonly object[]): Promise<number> {
+  const request = JSON.stringify({ method: 'SubmitJob', args: [opcodes] });
+  const { stdout } = await lab.exec(host, [...PYTHON, request]);
+
+  const { success, result } = JSON.parse(stdout);
+  if (success !== true) throw new Error(`luxid on ${host} has refused ${request}: ${stdout}`);
+  return Number(result);
+}
+
 /**
  * A shell guard that runs its arguments only on a master with a running luxid. Without one, the client would
  * time out.

@@ -6,6 +6,7 @@ import { failOverIfPrimaryUnchanged } from '../../../src/ganeti/job-precondition
 import { failover } from '../../../src/ganeti/opcodes.ts';
 import { addInstances, listInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
+import { submitJobToLuxid } from '../luxi.ts';
 import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { readStatusText, waitForStatus } from './guest-drills.ts';
@@ -79,12 +80,12 @@ test("without the binary, the hook fails our conditional failover, but not a per
     failover(fullName('web'), to('h2'), { ...why, source: 'gnt:user' }),
     ...failOverIfPrimaryUnchanged(fullName('web'), fullName('h3'), to('h1'), why),
   ];
-  await lab.exec('h1', 'cat >/root/job', { input: JSON.stringify(job) });
+  const hook = (await run('readlink -f /etc/ganeti/hooks/instance-failover-pre.d/ganeti-ha')).trim();
 
-  const output = await run(`hook=$(readlink -f /etc/ganeti/hooks/instance-failover-pre.d/ganeti-ha)
-    sed -i.good 's|^binary=.*|binary=/bin/false|' $hook
-    gnt-debug submit-job /root/job 2>&1 || true
-    mv $hook.good $hook`);
+  await run(`sed -i.good 's|^binary=.*|binary=/bin/false|' ${hook}`);
+  const id = await submitJobToLuxid(lab, 'h1', job);
+  const output = await run(`gnt-job watch ${id} 2>&1 || true; mv ${hook}.good ${hook}`);
+
   assert.match(output, /the conditions of its job could not be checked/);
   assert.equal(await findHost('web'), 'h2', output);
 });
