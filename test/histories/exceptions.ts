@@ -45,7 +45,7 @@ export const EXCEPTIONS: readonly Exception[] = [
   {
     name: 'fork',
     example: { cluster: '2-quorum-device', history: 'power-off h2 1m, power-off h1 1m, boot h2 3m, boot h1' },
-    applies: (outage) => needsNode(outage, (host) => isForked(outage.run, host)),
+    applies: waitsForForkedNode,
   },
   {
     name: 'fencedAgain',
@@ -99,15 +99,20 @@ function isForked({ sim: { ganeti } }: Run, { on, name }: SimHost): boolean {
 }
 
 /**
- * Whether one of two nodes has lacked quorum since it last saw its partner. The quorum device may have let the
- * partner write meanwhile, and no third node could tell.
+ * Whether the primary node may have written without this host, and without any node that could tell. That is
+ * possible if the two last met in a bare majority, and this host has lacked quorum since.
  */
-function mayHaveBeenOutvoted({ cluster, sim: { world } }: Run, { name }: SimHost): boolean {
-  if (cluster.variant !== 'quorum-device') return false;
+function mayHaveMissedWrites({ sim: { world } }: Run, { name }: SimHost, primaryNode: string): boolean {
+  const primary = world.host(primaryNode)?.name ?? '';
+  const rings = world.lines
+    .filter(({ text }) => text.startsWith('corosync: ring '))
+    .map(({ text }) => ({ hosts: text.split(' ').filter((word) => /^h\d$/.test(word)), text }))
+    .filter(({ hosts }) => hosts.includes(name));
 
-  const rings = world.lines.map(({ text }) => text).filter((text) => text.startsWith('corosync: ring '));
-  const apart = rings.slice(rings.findLastIndex((text) => text.endsWith('h1 h2')) + 1);
-  return apart.some((text) => text.endsWith(`: ${name} (no quorum)`));
+  const lastShared = rings.findLastIndex(({ hosts }) => hosts.includes(primary));
+  const members = rings[lastShared]?.hosts.length ?? world.hosts.length;
+  const wasBareMajority = 2 * (members - 1) <= world.hosts.length;
+  return wasBareMajority && rings.slice(lastShared + 1).some(({ text }) => text.endsWith('(no quorum)'));
 }
 
 /** Whether there is no quorum, and too few running hosts can reach each other to form one. */
@@ -122,11 +127,20 @@ function lacksMajority({ run }: Case): boolean {
 function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => boolean): boolean {
   const holders = run.sim.world.hosts
     .filter(({ name }) => guest.copies.some(({ on, copy }) => on === name && copy.state === 'good'))
-    .filter((host) => host.ganetiName === guest.entry.primary_node || !mayHaveBeenOutvoted(run, host));
+    .filter((host) => !mayHaveMissedWrites(run, host, guest.entry.primary_node));
   const isBeyondReach = (host: SimHost): boolean =>
     isOffInBoth(alone, host) || [isOutside, isOffAgain, isFencedByHand, isForked].some((is) => is(run, host));
 
   return guest.runsOn.length === 0 && holders.every(isBeyondReach) && holders.some(isMissing);
+}
+
+/** Whether the guest is down, and a forked node has its only current data, or is its primary and cannot be asked. */
+function waitsForForkedNode(outage: Case): boolean {
+  const { run, guest } = outage;
+  const primary = run.sim.world.host(guest.entry.primary_node);
+  const isPrimaryForked = guest.runsOn.length === 0 && primary !== undefined && isForked(run, primary);
+
+  return isPrimaryForked || needsNode(outage, (host) => isForked(run, host));
 }
 
 /** Whether the guest is down, and every node with Ganeti's current configuration is dead. */
@@ -151,8 +165,14 @@ function waitsForFencing({ run, guest }: Case): boolean {
   if (unfenced.length === 0) return false;
 
   if (guest.runsOn.length > 0) return run.cluster.nodes === 2 && run.cluster.variant !== 'quorum-device';
+
+  // The votes of offline nodes may be outdated, so a master that depends on them may have been replaced.
+  const voters = listQuorateHosts(run).filter(({ name }) => !ganeti.isOffline(name));
+  const isMasterUnproven = 2 * voters.length <= world.hosts.length;
+
   return (
     ganeti.hostsWithLuxid().length === 0 ||
+    (isMasterUnproven && ganeti.isOffline(guest.entry.primary_node)) ||
     unfenced.some(({ ganetiName }) => ganetiName === guest.entry.primary_node)
   );
 }
