@@ -150,15 +150,18 @@ function diagnoseByState(
 }
 
 /** Whether a guest that is down may be moved off its primary node now. The move also starts the guest. */
-function mayMoveWhileDown({ observed }: RepairInstance, primary: RepairNode): boolean {
+function mayMoveWhileDown({ observed, secondary }: RepairInstance, primary: RepairNode): boolean {
   // Always allow the move off a dead node, even if ganeti-watcher is paused or a resync is reported. The DRBD
   // peer may keep reporting a resync for some seconds after the node has died.
   if (primary.state === 'dead') return true;
 
   // Do not move the guest in these cases:
   // - ganeti-watcher is paused. The move would start the guest.
-  // - DRBD is resyncing. The move could wait for hours, so the guest is started on its current node.
-  return primary.noStart?.kind !== 'watcher-paused' && observed.mirror !== 'syncing';
+  // - The other DRBD copy is not current. The move could wait for hours, so the guest is started where it is.
+  //   Scenario: `a-guest-starts-on-a-drained-node-that-has-its-only-good-copy`.
+  const isTargetBehind =
+    observed.mirror === 'syncing' || findUnusableDrbdCopy(observed, secondary) !== undefined;
+  return primary.noStart?.kind !== 'watcher-paused' && !isTargetBehind;
 }
 
 /**
