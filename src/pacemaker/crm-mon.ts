@@ -298,9 +298,22 @@ function readState(root: XmlElement | undefined, ganetiNames: ReadonlyMap<string
     maintenanceMode: options['maintenance-mode'] === 'true',
     nodes,
     fenceHistoryKnown: (history?.attributes.status ?? '0') === '0',
-    fenceEvents: events.filter(({ action }) => action !== 'on'),
+    fenceEvents: events.filter((event) => event.action !== 'on' && !isAbandoned(event, nodes)),
     ...(powerOnEvents.length > 0 && { powerOnEvents }),
   };
+}
+
+/**
+ * Whether a pending fencing was requested by a DC that has since been fenced or shut down. Nothing continues such
+ * a request, but it stays in the history until that node rejoins (observed with Pacemaker 3.0.0). The next DC
+ * makes its own request if one is still needed.
+ */
+function isAbandoned({ status, client, origin }: FenceEvent, nodes: readonly PacemakerNode[]): boolean {
+  const requester = nodes.find(({ name }) => name === origin);
+  const isRequesterGone =
+    requester !== undefined && !(requester.online || requester.pending || requester.unclean);
+
+  return status === 'pending' && client.startsWith('pacemaker-controld') && isRequesterGone;
 }
 
 function readNode(

@@ -157,6 +157,21 @@ describe('the fencing history', () => {
     assert.equal(fenceEvents[0]?.completed, undefined);
   });
 
+  it('omits a pending request of a DC that is gone', async () => {
+    const countPending = async (recording: string, client: string): Promise<number | undefined> => {
+      const request = `<fence_event action="off" target="h1" client="${client}" origin="h3" status="pending"/>`;
+      const xml = capture(`crm_mon/${recording}.xml`).replace('</fence_history>', `${request}$&`);
+      const { value } = await parseClusterState(xml);
+      return value?.fenceEvents.filter(({ target, status }) => target === 'h1' && status === 'pending')
+        .length;
+    };
+
+    assert.equal(await countPending('fenced', 'pacemaker-controld.1'), 0);
+    assert.equal(await countPending('fenced', 'stonith_admin.1'), 1);
+    assert.equal(await countPending('fencing-failed', 'pacemaker-controld.1'), 1);
+    assert.equal(await countPending('rebooted', 'pacemaker-controld.1'), 1);
+  });
+
   it('is known and empty when crm_mon prints none', async () => {
     const { fenceEvents, fenceHistoryKnown } = await recordedState('lost-no-fencing');
     assert.deepEqual({ fenceEvents, fenceHistoryKnown }, { fenceEvents: [], fenceHistoryKnown: true });
