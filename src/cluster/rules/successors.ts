@@ -183,6 +183,6 @@ function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined):
   // Adding a master candidate needs a running master. If the master is dead, it must be brought back, because
   // non-candidates have no copy of Ganeti's configuration.
   return deadMaster === undefined
-    ? advise('Run', `gnt-node modify -C yes ${nonCandidate.node}`)
+    ? advise('Add a candidate, which also ends a drain', `gnt-node modify -C yes ${nonCandidate.node}`)
     : advise(`Only ${deadMaster} has Ganeti's configuration: bring it back`);
 }

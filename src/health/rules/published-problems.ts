@@ -1,6 +1,7 @@
 // Merges the problems that the resource agents of all nodes have reported with those found in the current
 // cluster state.
 
+import { isBootAwaited } from '../../cluster/rules/booting.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { isInMaintenanceMode, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
@@ -63,7 +64,7 @@ export function listProblemsReportedByAgents(facts: AgentProblemReportFacts): re
     if (source.startsWith('own-')) {
       published.push(...problems.map((problem) => labelProblemWithReportingNode(problem, me)));
     } else if (monitored.has(source)) {
-      published.push(...problems.map((problem) => explainStandby(problem, snapshot)));
+      published.push(...problems.map((problem) => explainMissingMonitor(problem, snapshot)));
     }
   }
 
@@ -80,14 +81,19 @@ export function listProblemsReportedByAgents(facts: AgentProblemReportFacts): re
 }
 
 /**
- * Rewords the problem "the monitor is not running" if its node is in Pacemaker's standby. The new text names
- * the standby as the cause.
- *
- * The maintenance daemon writes the original text, and does not know about the standby.
+ * Adds the cause to the problem "the monitor is not running": a standby, or the wait for a booting node. The
+ * maintenance daemon writes the original text, and knows about neither.
  */
-function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
+function explainMissingMonitor(problem: Problem, { cluster }: NodesSnapshot): Problem {
+  if (problem.code !== Reason.monitorNotRunning) return problem;
+
+  const isNodeAwaited = isBootAwaited(cluster.answer.value?.fenceEvents ?? []);
+  if (isNodeAwaited && problem.cause === 'monitor') {
+    return { ...problem, remedy: advise('Wait: it starts when the booting node has joined or is fenced.') };
+  }
+
   const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
-  if (problem.code !== Reason.monitorNotRunning || !isStandby) return problem;
+  if (!isStandby) return problem;
 
   const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known.`;
   return { ...problem, text, cause: 'standby', remedy: advise('To end the standby, run', 'gnt-ha resume') };
