@@ -67,6 +67,8 @@ export interface NodeReturnFacts {
   readonly powerOns: readonly PowerOnRecord[];
   /** The Pacemaker names of the nodes whose power-on is postponed, because no fence device answers. */
   readonly withSilentDevices?: readonly string[];
+  /** The members that are offline in Ganeti, and are known to vote for the present master. */
+  readonly followers?: readonly string[];
   /** Whether the cluster has instances, its master is gone, and no member can take the role. */
   readonly needsMaster: boolean;
 }

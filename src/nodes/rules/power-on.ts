@@ -77,7 +77,7 @@ export function decidePowerOn(
   const attempt = describeAttempt(state, snapshot);
   if (attempt !== undefined) return attempt;
 
-  const obstacle = findReasonToStayOff(state, snapshot) ?? findClusterObstacle(plan);
+  const obstacle = findReasonToStayOff(state, snapshot) ?? findClusterObstacle(plan, snapshot);
   if (obstacle !== undefined) return { kind: 'blocked', text: `is not switched on: ${obstacle}` };
 
   if (snapshot.returns?.withSilentDevices?.includes(state.pacemaker?.name ?? state.node)) {
@@ -155,14 +155,17 @@ function findReasonToStayOff(state: ClusterNode, snapshot: NodesSnapshot): strin
 }
 
 /** Returns what forbids the automatic power-on in the state of the cluster. */
-function findClusterObstacle({ permissionContext, states, input }: NodePassPlan): string | undefined {
+function findClusterObstacle(
+  { permissionContext, states, input }: NodePassPlan,
+  { returns }: NodesSnapshot,
+): string | undefined {
   const refusal = predictPermissionRefusal(permissionContext, 'power-on');
   if (refusal !== undefined) return refusal.text;
 
-  // Offline members count too, because they may still vote for the master that they knew.
-  const outside = states.filter(
-    (other) => other.state !== 'member' || input.offlineInGaneti.includes(other.node),
-  );
+  // An offline member counts too, unless it is known to have stopped voting for an earlier master.
+  // Scenario: `a-needed-node-is-switched-on-beside-one-that-is-back-but-offline`.
+  const strayVoters = input.offlineInGaneti.filter((node) => !returns?.followers?.includes(node));
+  const outside = states.filter(({ node, state }) => state !== 'member' || strayVoters.includes(node));
   return hasEnoughNodesForMasterVote(states.length, outside.length)
     ? 'the nodes out of service are a majority, and could elect a second master'
     : undefined;

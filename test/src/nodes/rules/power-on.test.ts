@@ -166,3 +166,23 @@ describe('the advice leaves the boot to gnt-ha readmit', () => {
     it(`but not if ${title}`, () => assert.ok(!canReadmitSwitchOn(state)));
   }
 });
+
+it('an offline member keeps a fenced node off, unless it votes for the present master', () => {
+  const base = snapshotOf({ node: { offline: true }, ...needed() });
+  const state = { ...stateOf('b', 'fenced fencing-proven'), fencings: [LOST] };
+  const states = [stateOf('a', 'member online'), state, stateOf('c', 'member online')];
+
+  const decideWith = (followers: readonly string[]) => {
+    const snapshot = {
+      ...base,
+      cluster: { ...base.cluster, states },
+      returns: { ...needed().returns, followers },
+    };
+    const plan = planNodePass(snapshot);
+    return decidePowerOn(state, snapshot, { ...plan, input: { ...plan.input, offlineInGaneti: ['b', 'c'] } })
+      ?.kind;
+  };
+
+  assert.equal(decideWith([]), 'blocked');
+  assert.equal(decideWith(['c']), 'power-on');
+});
