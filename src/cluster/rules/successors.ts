@@ -178,9 +178,8 @@ function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined):
   if (isHeldBack) return RUN_GNT_HA_RESUME_REMEDY;
 
   const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');
-  const hasCandidate = unable.some(({ kind }) => kind !== 'no-candidate');
-  if (nonCandidate === undefined || (deadMaster !== undefined && hasCandidate))
-    return advise('See', 'gnt-ha why GNH347');
+  const mayHaveSurvivingCopy = deadMaster !== undefined && unable.some(({ kind }) => kind !== 'no-candidate');
+  if (nonCandidate === undefined || mayHaveSurvivingCopy) return advise('See', 'gnt-ha why GNH347');
 
   // Adding a master candidate needs a running master. If the master is dead, it must be brought back, because
   // non-candidates have no copy of Ganeti's configuration.
