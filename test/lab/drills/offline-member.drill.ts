@@ -5,7 +5,6 @@ import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { bootAndWait, readmit } from './drill-lab.ts';
 import { guestDrillsOn, runWatcher, waitForStatus } from './guest-drills.ts';
-import { saveJobQueue } from './offlining-record.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
@@ -25,7 +24,6 @@ drill(
 
     await bootAndWait(lab, master);
     await runWatcher(lab, master);
-    await saveJobQueue(lab, master);
 
     // The first master still has the third node as offline, and rejects its certificate.
     await lab.exec(second, ['gnt-ha', 'readmit', third], { timeoutMs: 400_000 });
