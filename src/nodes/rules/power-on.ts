@@ -194,7 +194,12 @@ function isRecoveryOver(state: ClusterNode, snapshot: NodesSnapshot, plan: NodeP
   const isPowerOffDue =
     settings.usePoweroff &&
     findMarkOfflineJobsWithoutPowerOff(entries, nowMs).some(({ node }) => node === state.node);
-  if (isMarkingOffline || isPowerOffDue || hasUnfinishedJob(state.node, snapshot)) return false;
+
+  // The readmission of another node can make further failovers possible.
+  const isNodeChanging = [state.node, ...(returns?.followers ?? [])].some((node) =>
+    hasUnfinishedJob(node, snapshot),
+  );
+  if (isMarkingOffline || isPowerOffDue || isNodeChanging) return false;
 
   // An online node without proof of fencing is about to be fenced again, so that its instances can fail over.
   const entry = ganeti?.nodes.find(({ name }) => name === state.node);
