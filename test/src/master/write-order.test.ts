@@ -36,7 +36,8 @@ async function simulate(
   commands: readonly string[],
   onEffect: (effect: Effect, world: World) => void,
 ): Promise<readonly string[]> {
-  const cluster = parseCluster('{ "hosts": 3 }', 'cluster');
+  // The limit keeps the old master online, so that its successor has a returning candidate to record.
+  const cluster = parseCluster('{ "hosts": 3, "tags": ["ocf:node-offline:max:1"] }', 'cluster');
   const scenario = { cluster, commands: parseCommands(commands.join('\n'), 'commands') };
 
   let watching: Watch | undefined;
