@@ -78,11 +78,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH371: advise('Free some space, or remount the file system read-write.'),
   GNH372: advise('Check the interface, the cable and the switch.'),
   GNH375: advise('Return all nodes to service, or add a quorum device.'),
-  GNH376: advise(
-    'Boot NODE if its fence device cannot, and run',
-    'gnt-ha readmit --bring-back NODE',
-    RUN_ON_MASTER,
-  ),
+  GNH376: advise('To bring NODE back, run', 'gnt-ha readmit --bring-back NODE', RUN_ON_MASTER),
   GNH377: advise('To begin, run', 'gnt-ha setup --mode observe', 'the Ganeti master'),
   GNH378: advise('If this lasts, fix the other problems, then run', 'gnt-ha resume'),
   GNH379: advise('Fix its network, address or password. Then run', 'gnt-ha resume'),

@@ -394,7 +394,7 @@ function adviseOnBadCopy({ name, observed }: RepairInstance, badCopy: UnusableDr
   }
   if (observed.mirror === 'syncing') return AWAIT_RESYNC;
 
-  if (observed.state.kind !== 'running') {
+  if (observed.state.kind !== 'running' || observed.apart === 'no-device') {
     return advise('To update that copy, run', `gnt-instance activate-disks ${name}`);
   }
   if (observed.apart === 'stand-alone') {

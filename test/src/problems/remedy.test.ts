@@ -37,6 +37,6 @@ it('the status page marks exactly the command, whatever words it contains', () =
 
 it('a default remedy names the node of the problem in its text and in its command', () => {
   assert.deepEqual(getRemedy({ code: 'GNH376', node: 'h3' }), [
-    { text: 'Boot h3, then run', command: 'gnt-ha readmit --bring-back h3', host: RUN_ON_MASTER },
+    { text: 'To bring h3 back, run', command: 'gnt-ha readmit --bring-back h3', host: RUN_ON_MASTER },
   ]);
 });

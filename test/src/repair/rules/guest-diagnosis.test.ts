@@ -159,7 +159,7 @@ describe('an instance whose other copy is old', () => {
     ['gets a new secondary node', 'secondary', 'running', OLD, 'replace-secondary'],
     ['waits with its migration, which Ganeti would refuse', 'migrate', 'running', OLD, 'resync'],
     ['is not moved from a drained node while it is stopped', 'migrate', 'stopped', ACCEPTED, 'mirror-behind'],
-    ['is not moved from a drained node while it is down', 'migrate', 'down', OLD, 'mirror-behind'],
+    ['is started on a drained node, not moved from it, while it is down', 'migrate', 'down', OLD, 'start'],
   ] as const) {
     it(title, () => assert.equal(nameOf(apply(expected, kind, given)), name));
   }
@@ -169,6 +169,13 @@ describe('an instance whose other copy is old', () => {
     assert.match(
       adviceOf(apply('healthy', 'running', { ...OLD, givenUp })),
       /only its old copy on h3\.lab\.test has them\. Save what you need.*see "A split brain" in \S+drbd\.md$/,
+    );
+  });
+
+  it('advises activating the disks if a node that answers has no device', () => {
+    assert.match(
+      adviceOf(apply('healthy', 'running', { ...OLD, apart: 'no-device' })),
+      /activate-disks web1$/,
     );
   });
 
