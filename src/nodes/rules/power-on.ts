@@ -196,9 +196,10 @@ function isRecoveryOver(state: ClusterNode, snapshot: NodesSnapshot, plan: NodeP
     findMarkOfflineJobsWithoutPowerOff(entries, nowMs).some(({ node }) => node === state.node);
 
   // The readmission of another node can make further failovers possible.
-  const isNodeChanging = [state.node, ...(returns?.followers ?? [])].some((node) =>
-    hasUnfinishedJob(node, snapshot),
-  );
+  // Scenario: `one-of-three-nodes-does-not-write-alone-on-a-borrowed-quorum`.
+  const isNodeChanging =
+    plan.nodes.some(({ kind }) => kind === 'readmit') ||
+    [state.node, ...(returns?.followers ?? [])].some((node) => hasUnfinishedJob(node, snapshot));
   if (isMarkingOffline || isPowerOffDue || isNodeChanging) return false;
 
   // An online node without proof of fencing is about to be fenced again, so that its instances can fail over.
