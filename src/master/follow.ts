@@ -17,6 +17,7 @@ import type { ActionContext } from '../ocf/run-agent.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { listNodesWithHealthyMasterRole, queryResourcePlacement } from '../pacemaker/cib.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { isCleanlyDown } from '../pacemaker/node-flags.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { acceptOtherNodeAsMaster } from '../permissions/master.ts';
 import { deleteAttributeOnNode, setLocalNodeAttribute } from '../permissions/records.ts';
@@ -69,7 +70,7 @@ export async function followUnknownSuccessor(
   const { me, ssconf } = self;
   const nodes = excludeNodes([...findNodesWithState(cluster, 'member')], me);
   const gone = cluster.states
-    .filter(({ pacemaker }) => pacemaker?.online === false && !pacemaker.unclean && !pacemaker.pending)
+    .filter(({ pacemaker }) => pacemaker !== undefined && isCleanlyDown(pacemaker))
     .map(({ node }) => node);
 
   const hasUnknownMember = excludeNodes(nodes, ...ssconf.masterCandidates).length > 0;

@@ -6,6 +6,7 @@ import { describeCommandFailure } from '../env/tools.ts';
 import { GANETI_NAME_ATTRIBUTE, normalizeNodeNameCase } from '../ganeti/names.ts';
 import { CRM_MON_COMMAND, readGanetiNameAttributes } from './cib.ts';
 import { adjustFenceEventForDelay, type FencingAttempt, readFencingDelayRecords } from './fencing-delays.ts';
+import { isCleanlyDown } from './node-flags.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
@@ -310,8 +311,7 @@ function readState(root: XmlElement | undefined, ganetiNames: ReadonlyMap<string
  */
 function isAbandoned({ status, client, origin }: FenceEvent, nodes: readonly PacemakerNode[]): boolean {
   const requester = nodes.find(({ name }) => name === origin);
-  const isRequesterGone =
-    requester !== undefined && !(requester.online || requester.pending || requester.unclean);
+  const isRequesterGone = requester !== undefined && isCleanlyDown(requester);
 
   return status === 'pending' && client.startsWith('pacemaker-controld') && isRequesterGone;
 }

@@ -31,24 +31,23 @@ export async function queryLuxid<Row extends readonly unknown[]>(
   what: 'node' | 'instance' | 'job',
   fields: readonly string[],
 ): Promise<readonly Row[]> {
-  const request = JSON.stringify({ method: 'Query', args: [what, fields, null] });
-  const { stdout } = await lab.exec(host, [...PYTHON, request]);
-
-  const { success, result } = JSON.parse(stdout);
-  if (success !== true) throw new Error(`luxid on ${host} has refused ${request}: ${stdout}`);
-  return result.data.map((cells: readonly [status: number, value: unknown][]) =>
-    cells.map(([, value]) => value),
-  );
+  const result = await callLuxid(lab, host, 'Query', [what, fields, null]);
+  const { data } = result as { data: readonly (readonly [status: number, value: unknown])[][] };
+  return data.map((cells): readonly unknown[] => cells.map(([, value]) => value)) as Row[];
 }
 
 /** Submits a job, and returns its ID. `gnt-debug submit-job` would replace the opcodes' reason trails. */
 export async function submitJobToLuxid(lab: Lab, host: string, opcodes: readonly object[]): Promise<number> {
-  const request = JSON.stringify({ method: 'SubmitJob', args: [opcodes] });
+  return Number(await callLuxid(lab, host, 'SubmitJob', [opcodes]));
+}
+
+async function callLuxid(lab: Lab, host: string, method: string, args: readonly unknown[]): Promise<unknown> {
+  const request = JSON.stringify({ method, args });
   const { stdout } = await lab.exec(host, [...PYTHON, request]);
 
   const { success, result } = JSON.parse(stdout);
   if (success !== true) throw new Error(`luxid on ${host} has refused ${request}: ${stdout}`);
-  return Number(result);
+  return result;
 }
 
 /**

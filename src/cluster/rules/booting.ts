@@ -3,6 +3,7 @@
 import type { PowerStatus } from '../../fencing/power-status.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { ClusterState, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { isCleanlyDown } from '../../pacemaker/node-flags.ts';
 import { findPacemakerNode } from './node.ts';
 import { hasEnoughNodesForMasterVote } from './votes.ts';
 
@@ -59,7 +60,7 @@ function computeLimitUnderMasterMs(
 ): number {
   // An unclean master is not gone: it may be booting itself, and cannot be replaced before its fencing.
   const node = findPacemakerNode(state.nodes, nodeList, master);
-  const isGone = node !== undefined && !(node.online || node.pending || node.unclean);
+  const isGone = node !== undefined && isCleanlyDown(node);
   if (isGone) {
     const isFenced = state.fenceEvents.some(
       ({ target, status }) => target === node.name && status === 'success',

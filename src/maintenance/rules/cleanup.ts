@@ -12,6 +12,7 @@ import {
   listConfiguredResources,
   parseScore,
 } from '../../pacemaker/cib.ts';
+import { isCleanlyDown } from '../../pacemaker/node-flags.ts';
 import { buildCibDeleteCommand, childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 
@@ -214,7 +215,7 @@ function listOldEntries({
   const nodes = answer.kind === 'ok' && memberIds.length > 0 ? answer.value.nodes : [];
   return nodes
     .filter(({ type, id }) => type === 'member' && !memberIds.includes(id))
-    .filter(({ online, pending, unclean }) => !(online || pending || unclean))
+    .filter(isCleanlyDown)
     .map(({ name, id }) => ({
       text: `Pacemaker has an old entry of ${name}, whose id ${id} is not in corosync.conf`,
       change: ['crm_node', '--force', `--remove=${id}`],
