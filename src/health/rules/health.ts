@@ -45,6 +45,7 @@ import {
   type InstanceList,
   isInstanceDown,
   type LastClusterCheckResult,
+  listProblemsOfLastCheck,
 } from './instances.ts';
 import { listPendingFencings } from './pending-fencings.ts';
 import {
@@ -155,14 +156,14 @@ export function assessHealth(facts: HealthAssessmentFacts): ClusterHealth {
   }
 
   const current = listProblems(facts);
-  const instances =
-    instanceList && addFailoverProtectionStatus(instanceList, checked, fingerprintCluster(facts, current));
+  const basis = fingerprintCluster(facts, current);
+  const instances = instanceList && addFailoverProtectionStatus(instanceList, checked, basis);
 
   // A check on a master without its primary network blames the nodes that it cannot reach.
   const isMasterCutOff = hasLostPrimaryNetwork(
     findNode(snapshot.cluster, snapshot.ssconf.masterNode).pacemaker,
   );
-  const ofCheck = isMasterCutOff ? [] : (checked?.problems ?? []);
+  const ofCheck = isMasterCutOff ? [] : listProblemsOfLastCheck(checked, basis);
   const problems =
     caller === undefined
       ? [...current, ...ofCheck]

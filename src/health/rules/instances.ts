@@ -204,3 +204,18 @@ export function fingerprintInstances(facts: RepairFacts): string {
     hasLastingExport,
   ]);
 }
+
+/**
+ * Returns the problems that the last check found. After a change in the cluster they are marked as possibly
+ * outdated. They are not dropped, because only the next check can show that they have been fixed.
+ */
+export function listProblemsOfLastCheck(
+  checked: LastClusterCheckResult | null,
+  clusterBasis: string,
+): LastClusterCheckResult['problems'] {
+  if (checked === null) return [];
+  if (checked.basis.cluster === clusterBasis) return checked.problems;
+
+  const note = 'The cluster has changed since this was checked.';
+  return checked.problems.map((problem) => ({ ...problem, text: `${problem.text} ${note}` }));
+}

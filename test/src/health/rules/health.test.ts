@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { markMasterUnreachable } from '../../../../src/health/rules/health.ts';
+import { listProblemsOfLastCheck } from '../../../../src/health/rules/instances.ts';
 import { formatProblem, type Problem } from '../../../../src/problems/problem.ts';
 import { advise } from '../../../../src/problems/remedy.ts';
 import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
@@ -217,4 +218,13 @@ describe('the state is', () => {
   for (const [state, title, given] of cases) {
     it(`${state} while ${title}`, () => assert.equal(assess(given).state, state));
   }
+});
+
+it('a finding of the last check stays after a change in the cluster, but says that it is older', () => {
+  const found: Problem = { code: 'GNH382', text: 'There is no other master candidate.' };
+  const basis = { cluster: 'before', instances: '' };
+  const checked = { basis, askedMs: 0, problems: [found], isSettled: false, protections: [], results: [] };
+
+  assert.deepEqual(listProblemsOfLastCheck(checked, 'before'), [found]);
+  assert.match(assess({ checked }).problems.join(), /master candidate\. The cluster has changed since/);
 });
