@@ -68,7 +68,7 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
     answer.kind === 'ok' ? await recordAnswer(env, answer.value, ring, request) : NOTHING_RECORDED;
 
   const input = { ...memory, ganetiNodes, simulatedUnproven, names: names.byGaneti, cluster: answer };
-  const states = toClusterNodes(determineNodeStates(input), answer, names);
+  const states = toClusterNodes(determineNodeStates(input), answer, names, memory.hasWatchdog);
   const evidence = collectNodeStateEvidence({ ...input, nowMs: env.clock.now() });
   return { observedMs, ring, answer, states, notInGaneti: names.notGanetis, evidence };
 }
@@ -77,12 +77,13 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
 type RecordedInput = Pick<
   NodeStateInput,
   'corosyncMembers' | 'observations' | 'notifiedFenced' | 'brokenWatchdogs'
->;
+> & { readonly hasWatchdog: boolean };
 
 const NOTHING_RECORDED: RecordedInput = {
   corosyncMembers: undefined,
   observations: undefined,
   notifiedFenced: [],
+  hasWatchdog: false,
 };
 
 /**
@@ -107,7 +108,8 @@ async function recordAnswer(
   const notifiedFenced = toListed(request.notifiedFenced);
 
   const watchdogSeconds = readWatchdogSeconds(await readCibConfigurationFromDisk(env, '-watchdog-timeout"'));
-  const distrusted = watchdogSeconds === undefined ? [] : readFenceDeviceBans(env);
+  const hasWatchdog = watchdogSeconds !== undefined;
+  const distrusted = hasWatchdog ? readFenceDeviceBans(env) : [];
   const brokenWatchdogs = distrusted.filter(({ fault }) => fault === 'no-reset').map(({ node }) => node);
 
   const snapshot = {
@@ -120,12 +122,12 @@ async function recordAnswer(
     brokenWatchdogs,
   };
   const observeNow = (): LocalFencingHistory => {
-    const ringAgeMs = watchdogSeconds === undefined ? undefined : readRingAgeMs(env);
+    const ringAgeMs = hasWatchdog ? readRingAgeMs(env) : undefined;
     return addSnapshotToFencingHistory(readObservations(env), { ...snapshot, ringAgeMs }, env.clock.now());
   };
 
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
-  return { corosyncMembers: corosync, observations, notifiedFenced, brokenWatchdogs };
+  return { corosyncMembers: corosync, observations, notifiedFenced, brokenWatchdogs, hasWatchdog };
 }
 
 /** Returns the attempts to switch a node on, except for the nodes that ssconf lists as offline. */

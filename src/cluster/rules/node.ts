@@ -21,6 +21,8 @@ export interface ClusterNode extends ObservedNodeState {
   readonly fencings: readonly FenceEvent[];
   /** The attempts to switch this node on that the fencing history shows, if there are any. */
   readonly powerOns?: readonly FenceEvent[];
+  /** Set if Pacemaker relies on watchdogs. Its history then does not show whether a device did a fencing. */
+  readonly hasWatchdog?: true;
   /** Why `pacemaker` is undefined, and what to do about it. */
   readonly unmapped?: Exclude<PacemakerNameMatch, { kind: 'mapped' }>;
 }
@@ -34,6 +36,7 @@ export function toClusterNodes(
   states: readonly ObservedNodeState[],
   answer: ClusterStateAnswer,
   { byGaneti }: NodeNameMap,
+  hasWatchdog = false,
 ): readonly ClusterNode[] {
   const nodes = answer.kind === 'ok' ? answer.value.nodes : [];
   const fenceEvents = answer.kind === 'ok' ? answer.value.fenceEvents : [];
@@ -50,6 +53,7 @@ export function toClusterNodes(
       pacemaker: nodes.find((entry) => entry.name === name),
       fencings: fenceEvents.filter(({ target }) => target === name),
       ...(powerOns && { powerOns }),
+      ...(hasWatchdog && { hasWatchdog }),
       ...(match !== undefined && match.kind !== 'mapped' && { unmapped: match }),
     };
   });

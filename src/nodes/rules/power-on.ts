@@ -58,7 +58,8 @@ export function isSilentSinceFencing(state: ClusterNode): boolean {
  */
 export function canReadmitSwitchOn(state: ClusterNode, withSilentDevices: readonly string[] = []): boolean {
   const fencing = findLastFencing(state.fencings);
-  const hasDeviceWorked = fencing?.status === 'success' && fencing.delegate !== ADMINISTRATOR;
+  const hasDeviceWorked =
+    fencing?.status === 'success' && fencing.delegate !== ADMINISTRATOR && !state.hasWatchdog;
   const hasDeviceFailedSince =
     findPowerOnSinceFencing(state)?.status === 'failed' ||
     withSilentDevices.includes(state.pacemaker?.name ?? state.node);

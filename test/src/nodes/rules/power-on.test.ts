@@ -160,6 +160,7 @@ describe('the advice leaves the boot to gnt-ha readmit', () => {
 
   for (const [title, state] of Object.entries({
     'an administrator has confirmed it as off': { ...fenced, fencings: [{ ...LOST, delegate: 'a human' }] },
+    'a watchdog may have done the fencing': { ...fenced, hasWatchdog: true as const },
     'a power-on has failed': { ...fenced, powerOns: [failed] },
     'it has been back since': { ...stateOf('b', 'member online'), fencings: [LOST] },
   })) {
