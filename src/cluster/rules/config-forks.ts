@@ -18,7 +18,9 @@ import type { ConfigNamingOtherMaster } from './votes.ts';
  * rejects that master's requests.
  *
  * Ganeti never writes such an ssconf. It can arise after a fork, when ganeti-ha changes only the master's
- * name.
+ * name. It also arises on a node that has merely missed the readmission of that master. Ganeti keeps no history
+ * of its configuration that could tell the two apart, so both are reported as a fork.
+ * Scenario: `a-fork-can-look-like-a-missed-readmission`.
  */
 export function isMasterMissingFromCandidates({ masterNode, masterCandidates }: Ssconf): boolean {
   return masterCandidates.length > 0 && !masterCandidates.includes(masterNode);
