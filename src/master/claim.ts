@@ -1,5 +1,9 @@
 // Exchanges a successor's claim of the master role, and the consent of members without their primary network,
 // through Pacemaker's node attributes.
+//
+// Consent is asked for before a failover, from a node that is in service, and is refused if that node has the
+// higher serial. In `follow.ts`, an outdated node yields unasked, and needs the primary network for that.
+// docs/internals/master.md compares the two.
 
 import { observeClusterForAgent } from '../cluster/observe.ts';
 import { readOwnConfigSerial } from '../cluster/peers.ts';

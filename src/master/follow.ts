@@ -1,4 +1,8 @@
 // Makes a node that has missed a master failover accept the node on which Pacemaker runs the master role.
+//
+// The node decides by itself, from answers over the primary network, and marks its own configuration as outdated.
+// In `claim.ts`, a node without that network is asked before a failover, and its configuration stays valid.
+// docs/internals/master.md compares the two.
 
 import { askPeersAboutMaster, readOwnConfigSerial } from '../cluster/peers.ts';
 import { isMasterMissingFromCandidates } from '../cluster/rules/config-forks.ts';
