@@ -7,13 +7,13 @@ import { observePermissionContext } from '../cluster/permission-context.ts';
 import type { RejoinedNodeHealthReport } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import { formatTruncatedList } from '../env/format.ts';
-import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import { queryJobs, UNFINISHED_JOBS_SELECTOR } from '../ganeti/job.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { inspectCluster } from '../health/inspect.ts';
 import { submitSetOnlineJob } from '../nodes/members.ts';
-import { listPendingJobs } from '../nodes/rules/jobs.ts';
+import { isLoggedJob, listPendingJobs } from '../nodes/rules/jobs.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
@@ -168,9 +168,10 @@ async function submitUnlessUnderWay(
   const own = listPendingJobs(eventLog.entries()).findLast(
     (job) => job.what === 'readmit' && job.node === node,
   );
-  const unfinished = own === undefined ? [] : await queryUnfinishedJobs(call, ssconf.nodeList);
-  const running = unfinished.find(({ id }) => id === own?.job);
-  if (running !== undefined) return { kind: 'submitted', job: running.id };
+  if (own !== undefined) {
+    const unfinished = await queryJobs(call, UNFINISHED_JOBS_SELECTOR);
+    if (unfinished.some((job) => isLoggedJob(job, own))) return { kind: 'submitted', job: own.job };
+  }
 
   const permissionContext = await observePermissionContext(env, 'person');
   const submitter = {

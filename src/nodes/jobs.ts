@@ -26,6 +26,7 @@ import { advise, type Remedy } from '../problems/remedy.ts';
 import type { EventLog } from '../state/event-log.ts';
 import {
   findMarkOfflineDecisionsWithoutJob,
+  isLoggedJob,
   listPendingJobs,
   type PendingJob,
   wouldJobTakeDownRejoinedNode,
@@ -64,7 +65,9 @@ export async function checkSubmittedNodeJobs(pass: JobFollower): Promise<void> {
   if (pending.length === 0) return;
 
   const ids = pending.map(({ job }) => job);
-  const outcomes = await queryJobOutcomes(call, ids);
+  const outcomes = await queryJobOutcomes(call, ids, (found) =>
+    pending.some((job) => isLoggedJob(found, job)),
+  );
 
   // Go from newest to oldest, because a power-off job depends on the job that marks its node offline.
   // Cancelling the older job first would end both, and the second cancellation would report an error.

@@ -18,7 +18,7 @@ import {
   findUnwrittenTagChange,
   wereDeferredTagsWritten,
 } from './rules/deferred-tag-writes.ts';
-import { readRepairId, readTargetNodeFromReasonTrail } from './rules/jobs.ts';
+import { createGoneJob, readRepairId, readTargetNodeFromReasonTrail } from './rules/jobs.ts';
 import { findRepairIdOfRecentRestart } from './rules/restart.ts';
 import { applyTagChange, readRepairTagState } from './tags.ts';
 
@@ -108,9 +108,7 @@ export async function loadJobs(
   // job ID and instance together.
   const all = [...repairJobs, ...listed.jobs, ...snapshot.jobs.map(toRepairJob)];
   const unique = new Map(all.map((job) => [`${job.id} ${job.instances[0]}`, job]));
-  const gone = listed.gone
-    .filter((id) => !tagJobs.includes(id))
-    .map((id): RepairJob => ({ id, status: 'gone', instances: [], repair: undefined }));
+  const gone = listed.gone.filter((id) => !tagJobs.includes(id)).map(createGoneJob);
   return { jobs: [...unique.values(), ...gone], dueTags };
 }
 

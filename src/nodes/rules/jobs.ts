@@ -1,7 +1,14 @@
 // What the event log and luxid show about jobs for nodes: pending, failed, overdue or unacknowledged.
 
 import type { GanetiSnapshot, NodesSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { UnfinishedJob } from '../../ganeti/jobs.ts';
+import type { Job } from '../../ganeti/job.ts';
+import {
+  findNodeOfflinedByOpcode,
+  isGanetiHaOpcode,
+  listPowerTargets,
+  type UnfinishedJob,
+} from '../../ganeti/jobs.ts';
+import type { Opcode } from '../../ganeti/opcodes.ts';
 import type { LogEntry, LogEntryOfKind, NodeJobPurpose, NodeStateEvidence } from '../../state/event-log.ts';
 import type { NodeMarkedOfflineEvent } from './offline-limit.ts';
 
@@ -34,6 +41,25 @@ export function listPendingJobs(entries: readonly LogEntry[]): readonly PendingJ
     if (entry.event === 'job-ended') pending.delete(entry.job);
   }
   return [...pending.values()];
+}
+
+const SERVES_PURPOSE: Readonly<Record<NodeJobPurpose, (op: Opcode, node: string) => boolean>> = {
+  offline: (op, node) => findNodeOfflinedByOpcode(op) === node,
+  poweroff: (op, node) => listPowerTargets(op).includes(node),
+  readmit: (op, node) => op.node_name === node && (op.offline === false || op.drained === true),
+  redist: (op) => op.OP_ID === 'OP_CLUSTER_REDIST_CONF',
+  'master-ip': (op) => op.OP_ID === 'OP_CLUSTER_ACTIVATE_MASTER_IP',
+};
+
+/**
+ * Whether a job in Ganeti's queue is the one that the event log names. The ID alone does not show that,
+ * because another master may have assigned it again.
+ */
+export function isLoggedJob(
+  { id, ops }: Pick<Job, 'id' | 'ops'>,
+  { job, what, node }: Omit<PendingJob, 'sinceMs'>,
+): boolean {
+  return id === job && ops.some((op) => isGanetiHaOpcode(op) && SERVES_PURPOSE[what](op, node));
 }
 
 /** Returns how the jobs with this purpose ended for this node, oldest first. */

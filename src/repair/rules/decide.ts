@@ -27,7 +27,7 @@ import {
   type RepairTagState,
 } from '../tags.ts';
 import { isBlockedByGuestState } from './guest-diagnosis.ts';
-import { isStartOrFailover, type JobIndex } from './jobs.ts';
+import { findListedJobs, isStartOrFailover, type JobIndex, sortJobsOfRepair } from './jobs.ts';
 import { chooseReinstallDelayMs } from './needed-nodes.ts';
 import { getRepairTypeOfStep, mayStartRepair, permitsRepairType } from './policy.ts';
 import {
@@ -202,10 +202,8 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
   // may use one ID for several instances.
   const isOnInstance = ({ instances }: RepairJob): boolean => instances.includes(instance.name);
   const submitted = (byRepair.get(pending.id) ?? []).filter(isOnInstance);
-  const listed = pending.jobs
-    .map((id) => byId.get(id)?.find(isOnInstance) ?? byId.get(id)?.[0])
-    .filter((job) => job !== undefined);
-  const known = [...new Set([...submitted, ...listed])].sort((left, right) => left.id - right.id);
+  const listed = findListedJobs(pending, instance.name, jobs);
+  const known = sortJobsOfRepair([...new Set([...submitted, ...listed])], pending);
 
   // Add a job to the `pending` tag only if it is newer than all jobs listed there. Older IDs may have been
   // dropped on purpose, because Ganeti limits the length of a tag.

@@ -3,7 +3,14 @@
 import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { groupJobsByInstance } from '../../instances/rules/jobs.ts';
-import type { InstanceDiagnosis, RepairFacts, RepairInstance, RepairJob, RepairStepKind } from '../facts.ts';
+import type {
+  InstanceDiagnosis,
+  PendingRepair,
+  RepairFacts,
+  RepairInstance,
+  RepairJob,
+  RepairStepKind,
+} from '../facts.ts';
 import { diagnoseInstance } from './diagnose.ts';
 
 /** The prefix of the repair ID in a job's reason trail, by which later passes find the job. */
@@ -73,6 +80,41 @@ export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
     ),
     unfinished: groupJobsByInstance(jobs.filter(({ status }) => status === 'unfinished')),
   };
+}
+
+/** Returns the placeholder for a job that this master's queue does not have. */
+export function createGoneJob(id: number): RepairJob {
+  return { id, status: 'gone', instances: [], repair: undefined };
+}
+
+/**
+ * Returns the loaded jobs that a `pending` tag lists. A job counts as gone if its ID now belongs to another
+ * job, because a new master may assign the IDs again that were used while it was offline.
+ * Scenario: `a-job-with-a-reused-id-does-not-delay-a-repair`.
+ */
+export function findListedJobs(
+  pending: PendingRepair,
+  instance: string,
+  { byId }: JobIndex,
+): readonly RepairJob[] {
+  const isOfRepair = ({ instances, repair, source, tagsOnly }: RepairJob): boolean => {
+    // The jobs of harep carry no repair ID.
+    const mayBeFromHarep = source === undefined || source === 'harep';
+    return instances.includes(instance) && !tagsOnly && (repair === pending.id || mayBeFromHarep);
+  };
+
+  return pending.jobs
+    .filter((id) => byId.has(id))
+    .map((id) => byId.get(id)?.find(isOfRepair) ?? createGoneJob(id));
+}
+
+/**
+ * Sorts the jobs of a repair, oldest first. Jobs that are gone come first, because newer jobs may have lower,
+ * reused IDs. A possible reinstallation keeps its place, so that no older success hides its empty disks.
+ */
+export function sortJobsOfRepair(jobs: readonly RepairJob[], { type }: PendingRepair): readonly RepairJob[] {
+  const rank = ({ status }: RepairJob): number => (status === 'gone' && type !== 'reinstall' ? 0 : 1);
+  return jobs.toSorted((left, right) => rank(left) - rank(right) || left.id - right.id);
 }
 
 /** Returns why a waiting repair job must no longer run, or undefined if it may. */

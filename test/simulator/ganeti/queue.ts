@@ -5,7 +5,7 @@ import { describeException } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { acquireLocks, keepNodeLocks, LOCK_POLL_MS, releaseLocks } from './locks.ts';
-import { commitConfig, readConfig } from './network.ts';
+import { acceptsCallsFrom, commitConfig, readConfig } from './network.ts';
 import { runOpcode } from './opcodes.ts';
 import {
   createTask,
@@ -85,9 +85,22 @@ export function setFilter(
   return uuid;
 }
 
+/**
+ * Returns the next job ID. Only now does luxid copy its counter to the candidates (JQueue.hs, allocateJobIds), so
+ * a readmitted node keeps its old counter until the next job is submitted.
+ */
+function allocateJobId(ganeti: Ganeti, ganetiHost: GanetiHost): number {
+  const id = ganetiHost.lastJob + 1;
+  for (const peer of [ganetiHost, ...listReachableCandidates(ganeti, ganetiHost)]) {
+    peer.lastJob = id;
+    peer.host.disk.write(`${DATA_DIR}/queue/serial`, `${id}\n`);
+  }
+  return id;
+}
+
 /** Adds a job to the queue and starts it. Returns the job id. */
 export function addJob(ganeti: Ganeti, ganetiHost: GanetiHost, ops: readonly Opcode[]): number {
-  const id = ++ganetiHost.lastJob;
+  const id = allocateJobId(ganeti, ganetiHost);
   const status = 'queued';
   const job: SimJob = {
     id,
@@ -442,8 +455,6 @@ function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
   for (const peer of [ganetiHost, ...listReachableCandidates(ganeti, ganetiHost)]) {
     peer.jobs.set(job.id, job);
     peer.host.disk.write(`${DATA_DIR}/queue/job-${job.id}`, text);
-    peer.lastJob = Math.max(peer.lastJob, job.id);
-    if (job.id === peer.lastJob) peer.host.disk.write(`${DATA_DIR}/queue/serial`, `${job.id}\n`);
   }
 }
 
@@ -454,7 +465,7 @@ function listReachableCandidates(ganeti: Ganeti, ganetiHost: GanetiHost): readon
 
   for (const node of Object.values(config?.nodes ?? {})) {
     const peer = node.master_candidate && !node.offline ? ganeti.findHost(node.name) : undefined;
-    if (peer === undefined || peer === ganetiHost) continue;
+    if (peer === undefined || peer === ganetiHost || !acceptsCallsFrom(peer, ganetiHost)) continue;
 
     if (ganeti.world.connected(ganetiHost.host, peer.host) && isWorking(peer, 'ganeti-noded')) {
       peers.push(peer);

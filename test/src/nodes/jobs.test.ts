@@ -1,11 +1,12 @@
-// How a pass finds and reports offline jobs that luxid did not acknowledge.
+// How a pass recognizes its offline jobs, also those that luxid did not acknowledge.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { queryJobOutcomes } from '../../../src/ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { logUnacknowledgedMarkOfflineJobs } from '../../../src/nodes/jobs.ts';
 import { describeJobsSkippedForSlowLuxid, describeLuxidFailure } from '../../../src/nodes/offline.ts';
-import { findMarkOfflineDecisionsWithoutJob } from '../../../src/nodes/rules/jobs.ts';
+import { findMarkOfflineDecisionsWithoutJob, isLoggedJob } from '../../../src/nodes/rules/jobs.ts';
 import {
   appendEvents,
   type LogEntry,
@@ -148,4 +149,21 @@ test('the message names what the next pass will do', () => {
   );
   assert.equal(describeJobsSkippedForSlowLuxid(['h3'], { ...done, powered: ['h3'] }, power), undefined);
   assert.equal(describeJobsSkippedForSlowLuxid(['h3'], done, none), undefined);
+});
+
+for (const [title, logged, kind] of [
+  ['the same work', { what: 'offline', node: 'h3' }, 'unfinished'],
+  ['work on another node', { what: 'offline', node: 'h2' }, 'gone'],
+  ['other work on the same node', { what: 'readmit', node: 'h3' }, 'gone'],
+] as const) {
+  test(`a logged job counts as ${kind} if the queued job with its ID does ${title}`, async () => {
+    const call = luxid({ id: 7, receivedMs: 0 });
+    const outcomes = await queryJobOutcomes(call, [7], (job) => isLoggedJob(job, { ...logged, job: 7 }));
+    assert.equal(outcomes.get(7)?.kind, kind);
+  });
+}
+
+test("an administrator's job with a reused ID is not taken for the logged job", () => {
+  const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3', offline: true, reason: [['gnt:client', '', 1]] };
+  assert.ok(!isLoggedJob({ id: 7, ops: [op] }, { job: 7, what: 'offline', node: 'h3' }));
 });

@@ -269,6 +269,13 @@ describe('a node that Ganeti lists as online', () => {
       assert.deepEqual([node.state, node.offlineBy], [state, jobs === 'stuck' ? job : undefined]);
     });
   }
+
+  it('is unknown after its fencing if the ID of its offline job belongs to a job for another node', async () => {
+    const cluster = await after(['power-off h3', 'jobs stuck']);
+    const job = await submit(cluster, { ...OFFLINE_H3, node_name: 'h2' });
+    await cluster.pass(120);
+    assert.equal(h3Of(await load(cluster, { offlineJobs: new Map([['h3', job]]) })).state, 'unknown');
+  });
 });
 
 describe('an outdated copy', () => {

@@ -117,10 +117,18 @@ table('a pass', {
       { ...AFTER_JOB_7, jobs: [job(7, SUCCESS), job(8, { ...RUNNING, repair: 'a', tagsOnly: true })] },
       { action: wait('jobs-running') },
     ],
-    [{ ...AFTER_JOB_7, jobs: [job(7, { ...RUNNING, instances: [] })] }, { action: wait('jobs-running') }],
+    [{ ...AFTER_JOB_7, jobs: [job(7, RUNNING)] }, { action: wait('jobs-running') }],
     [
       { ...AFTER_JOB_7, jobs: [job(7, SUCCESS), job(8, { ...RUNNING, instances: ['web2'] })] },
       { step: 'failover' },
+    ],
+  ],
+  'does not take a job with a reused ID for the one that its tag lists': [
+    [{ ...AFTER_JOB_7, jobs: [job(7, { ...RUNNING, instances: [] })] }, { step: 'failover' }],
+    [{ ...AFTER_JOB_7, jobs: [job(7, { ...RUNNING, source: 'gnt:client' })] }, { action: wait('other-job') }],
+    [
+      { ...HEALTHY, tags: [pending('a', '7', 'reinstall')], jobs: [job(7, { ...SUCCESS, instances: [] })] },
+      { ended: 'failure', because: /its disks may be empty/ },
     ],
   ],
   'waits if the result of an earlier job is not known': [
