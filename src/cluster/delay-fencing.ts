@@ -90,7 +90,8 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
     const { decision, previous, next } = assessment;
     if (decision.kind !== 'hold') return await endHold(env, node, assessment);
 
-    const isRecordCurrent = isHolding && next.reason === previous?.reason;
+    const isRecordCurrent =
+      isHolding && next.reason === previous?.reason && next.answeredAfterMs === previous.answeredAfterMs;
     const isRecorded = isRecordCurrent || (await recordHold(env, node, assessment, 'held'));
 
     // Fence now if the time waited so far could not be saved in the CIB. Each retry would count from zero,
@@ -262,6 +263,7 @@ async function assessHold(
     isUnseen: isHeldForBoot(previous, nowMs) || isNodeUnseenSinceClusterStart(node, state, placement, upMs),
     boot,
     waitedMs: waitedMs ?? 0,
+    answeredAfterMs: previous?.answeredAfterMs,
     isHeld: isFencingDelayActive(previous, nowMs),
     hasTimeLeft: (waitedMs ?? 0) < readNodeRejoinTimeoutMs(clusterTags),
   });
@@ -270,7 +272,19 @@ async function assessHold(
   const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
   const reason = decision.kind === 'hold' ? decision.reason : (previous?.reason ?? 'answers');
   const next = { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs };
-  return { decision, previous, next, state, placement };
+  return { decision, previous, next: addFirstAnswer(next, previous, isAnswering), state, placement };
+}
+
+/** Adds to the record of a booting node when its noded first answered. */
+function addFirstAnswer(
+  next: HoldAssessment['next'],
+  previous: FencingDelayRecord | undefined,
+  isAnswering: boolean,
+): HoldAssessment['next'] {
+  const hasAnswered = isAnswering || previous?.answeredAfterMs !== undefined;
+  if (next.reason !== 'boot' || !hasAnswered) return next;
+
+  return { ...next, answeredAfterMs: previous?.answeredAfterMs ?? next.waitedMs };
 }
 
 function findPrimaryIp(

@@ -38,6 +38,8 @@ export interface FencingDelayRecord {
    * fencing do not count.
    */
   readonly failedMs: number;
+  /** The value of `waitedMs` when noded on a booting node first answered, if it has. */
+  readonly answeredAfterMs?: number;
 }
 
 /**
@@ -73,21 +75,26 @@ export function formatFencingDelayRecord({
   waitedMs,
   ring,
   failedMs,
+  answeredAfterMs,
 }: FencingDelayRecord): string {
-  return [state, reason, ...[writtenMs, waitedMs, ring, failedMs].map(Math.round)].join(' ');
+  const numbers = [writtenMs, waitedMs, ring, failedMs, answeredAfterMs].filter(
+    (value) => value !== undefined,
+  );
+  return [state, reason, ...numbers.map(Math.round)].join(' ');
 }
 
 /** Parses the cluster property that records a fencing delay. Returns undefined if the value is malformed. */
 export function parseFencingDelayRecord(value = ''): FencingDelayRecord | undefined {
-  if (!/^(held|returned|over) (pause|answers|restart|boot)( \d+){4}$/.test(value)) return undefined;
+  if (!/^(held|returned|over) (pause|answers|restart|boot)( \d+){4,5}$/.test(value)) return undefined;
 
   const [state, reason, ...numbers] = value.split(' ') as [
     FencingDelayRecord['state'],
     FencingDelayReason,
     ...string[],
   ];
-  const [writtenMs = 0, waitedMs = 0, ring = 0, failedMs = 0] = numbers.map(Number);
-  return { state, reason, writtenMs, waitedMs, ring, failedMs };
+  const [writtenMs = 0, waitedMs = 0, ring = 0, failedMs = 0, answeredAfterMs] = numbers.map(Number);
+  const record = { state, reason, writtenMs, waitedMs, ring, failedMs };
+  return answeredAfterMs === undefined ? record : { ...record, answeredAfterMs };
 }
 
 /**

@@ -37,6 +37,15 @@ export interface MasterPoll {
   readonly votes: readonly (string | undefined)[];
 }
 
+/** A node that Pacemaker wants to fence, and the cluster that waits for it. */
+export interface AwaitedNode {
+  /** Pacemaker's name of the node. */
+  readonly node: string;
+  readonly state: ClusterState;
+  /** How long the cluster had waited for the node to boot when its noded first answered, if it has. */
+  readonly answeredAfterMs?: number | undefined;
+}
+
 /**
  * Returns how long Pacemaker's fencing may wait for a booting node.
  *
@@ -45,19 +54,21 @@ export interface MasterPoll {
  * Scenario: `the-death-of-the-master-ends-the-wait-for-a-booting-node`.
  * Scenario: `a-master-without-votes-waits-only-four-minutes-for-a-booting-node`.
  */
-export function computeBootWaitLimitMs(state: ClusterState, poll: MasterPoll): number {
+export function computeBootWaitLimitMs(awaited: AwaitedNode, poll: MasterPoll): number {
   const named = [...new Set(poll.votes)].filter((master) => master !== undefined);
   if (named.length === 0) return BOOT_GRACE_MS;
 
-  return Math.max(...named.map((master) => computeLimitUnderMasterMs(master, state, poll)));
+  return Math.max(...named.map((master) => computeLimitUnderMasterMs(master, awaited, poll)));
 }
 
 /** Returns the limit of the wait on the assumption that `master` is the real master. */
 function computeLimitUnderMasterMs(
   master: string,
-  state: ClusterState,
+  awaited: AwaitedNode,
   { nodeList, votes }: MasterPoll,
 ): number {
+  const { state, answeredAfterMs } = awaited;
+
   // An unclean master is not gone: it may be booting itself, and cannot be replaced before its fencing.
   const node = findPacemakerNode(state.nodes, nodeList, master);
   const isGone = node !== undefined && isCleanlyDown(node);
@@ -72,7 +83,15 @@ function computeLimitUnderMasterMs(
   const supporters = votes.filter((vote) => vote === undefined || vote === master).length;
   const isUndisputed = supporters === votes.length;
   const canWork = node?.unclean !== true && hasEnoughNodesForMasterVote(nodeList.length, supporters);
-  return isUndisputed || canWork ? BOOT_GRACE_MS : MASTERLESS_BOOT_GRACE_MS;
+  if (!isUndisputed && !canWork) return MASTERLESS_BOOT_GRACE_MS;
+
+  // A master that has booted without Pacemaker repairs and readmits nothing. Its time counts from its first
+  // answer, because noded can start before Corosync at the end of a slow boot.
+  // Scenario: `a-master-that-boots-without-corosync-is-replaced-after-four-minutes`.
+  const hasMasterBooted = node?.name === awaited.node && answeredAfterMs !== undefined;
+  return hasMasterBooted
+    ? Math.min(answeredAfterMs + MASTERLESS_BOOT_GRACE_MS, BOOT_GRACE_MS)
+    : BOOT_GRACE_MS;
 }
 
 /** Whether one of these fencings waits for its node to boot. Pacemaker starts no resource meanwhile. */

@@ -11,7 +11,13 @@ import {
   type FencingDelayRecord,
   isFencingDelayActive,
 } from '../../pacemaker/fencing-delays.ts';
-import { BOOT_GRACE_MS, computeBootWaitLimitMs, type MasterPoll, mayStillBeBooting } from './booting.ts';
+import {
+  type AwaitedNode,
+  BOOT_GRACE_MS,
+  computeBootWaitLimitMs,
+  type MasterPoll,
+  mayStillBeBooting,
+} from './booting.ts';
 
 /** The answers that decide whether the wait for a booting node continues. They are slow to get. */
 export interface BootFacts extends MasterPoll {
@@ -20,10 +26,7 @@ export interface BootFacts extends MasterPoll {
 }
 
 /** The facts that determine whether the fencing of a node is delayed. */
-export interface FencingDelayFacts {
-  /** Pacemaker's name of the node that is to be fenced. */
-  readonly node: string;
-  readonly state: ClusterState;
+export interface FencingDelayFacts extends AwaitedNode {
   readonly isPaused: boolean;
   /** Whether noded on the node answers with the cluster's certificate. */
   readonly isAnswering: boolean;
@@ -80,12 +83,14 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
  * shutdown, that node may have the only current copy of its guests' data, so fencing it would keep them down.
  * Scenario: `after-a-ups-shutdown-a-slow-node-keeps-its-power`.
  */
-function decideOnUnseenNode({ boot, state, waitedMs }: FencingDelayFacts): FencingDelayDecision {
+function decideOnUnseenNode(facts: FencingDelayFacts): FencingDelayDecision {
+  const { boot, waitedMs } = facts;
+
   // The fence devices and the other nodes are asked only while their answers can make a difference.
   if (!mayStillBeBooting(boot?.power, waitedMs)) return { kind: 'fence' };
   if (boot === undefined) return { kind: 'ask' };
 
-  return waitedMs < computeBootWaitLimitMs(state, boot)
+  return waitedMs < computeBootWaitLimitMs(facts, boot)
     ? { kind: 'hold', reason: 'boot' }
     : { kind: 'fence' };
 }

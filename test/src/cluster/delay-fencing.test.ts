@@ -187,6 +187,27 @@ describe('a hold', () => {
     assert.deepEqual([log.length, record?.reason], [2, 'boot']);
   });
 
+  for (const [title, commands, earlier, expected] of [
+    ['records when a booting node first answers', [], {}, 7_000],
+    ['records no answer for a silent booting node', SILENT, {}, undefined],
+    ['keeps the first answer of a booting node that falls silent', SILENT, { answeredAfterMs: 0 }, 0],
+  ] as const) {
+    it(title, async () => {
+      const { record } = await attempt({ commands, stored: { reason: 'boot', waitedMs: 7_000, ...earlier } });
+      assert.equal(record?.answeredAfterMs, expected);
+    });
+  }
+
+  it('records a first answer that comes in the middle of an attempt', async () => {
+    const wrap = (env: Env): Env => {
+      const currentNet = () => (env.clock.monotonic() === 0 ? withSlowConnect(env) : env).net;
+      return { ...env, net: { ...env.net, probeTcp: (...args) => currentNet().probeTcp(...args) } };
+    };
+
+    const { record } = await attempt({ stored: { reason: 'boot' }, wrap });
+    assert.equal(record?.answeredAfterMs, FENCING_DELAY_PER_ATTEMPT_MS / 3);
+  });
+
   it('ends in fencing when all attempts together have used up the wait', async () => {
     const { outcome, sleeps, log, record } = await attempt({ stored: { waitedMs: 40_000 } });
     assert.deepEqual(

@@ -38,7 +38,21 @@ describe('the wait for a booting node', () => {
     ['is short if the master has left', ['left', 'left', 'left'], MASTERLESS_BOOT_GRACE_MS],
     ['ends if the master is fenced', ['fenced', 'fenced', 'fenced'], 0],
   ] as const) {
-    it(title, () => assert.equal(computeBootWaitLimitMs(state, { nodeList, votes }), expected));
+    it(title, () =>
+      assert.equal(computeBootWaitLimitMs({ node: 'slow', state }, { nodeList, votes }), expected),
+    );
+  }
+
+  for (const [title, master, answeredAfterMs, expected] of [
+    ['is short if it is the master and answers at once', 'slow', 0, MASTERLESS_BOOT_GRACE_MS],
+    ['counts from the first answer of a slow master', 'slow', 300_000, 300_000 + MASTERLESS_BOOT_GRACE_MS],
+    ['is not extended by a late answer', 'slow', BOOT_GRACE_MS - 1, BOOT_GRACE_MS],
+    ['is full if it answers but is not the master', 'up', 0, BOOT_GRACE_MS],
+  ] as const) {
+    it(title, () => {
+      const poll = { nodeList, votes: [master, master, master] };
+      assert.equal(computeBootWaitLimitMs({ node: 'slow', state, answeredAfterMs }, poll), expected);
+    });
   }
 });
 
