@@ -6,7 +6,12 @@ import type { Env } from '../env/env.ts';
 import { DRBD_STATE_FILE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { replacePersistentFile } from '../state/state-file.ts';
-import { type DrbdCibState, findNewerDataRecord, type NewerDataRecord } from './rules/newer-data-records.ts';
+import {
+  areRecordsIncomplete,
+  type DrbdCibState,
+  findNewerDataRecord,
+  type NewerDataRecord,
+} from './rules/newer-data-records.ts';
 import type { NewerDataSinceMsByVolume, SealedVolumes, WriteGuardedVolumes } from './rules/node.ts';
 
 interface LocalDrbdState {
@@ -83,7 +88,8 @@ export function restorePendingNewerDataRecords(
   me: string,
 ): NewerDataSinceMsByVolume {
   const hasLostGuard = local.duty.kind === 'all' && currentScope.kind === 'none';
-  const formerRecords = hasLostGuard ? Object.entries(local.recorded) : [];
+  const mayBeReplaced = hasLostGuard || areRecordsIncomplete(records, me);
+  const formerRecords = mayBeReplaced ? Object.entries(local.recorded) : [];
   const lostRecords = formerRecords.filter(
     ([volume]) => findNewerDataRecord(records, volume, me) === undefined,
   );

@@ -4,6 +4,7 @@
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
 import { queryGanetiHaProperties } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryCorosyncMembers, queryQuorum, readRingSequence } from '../pacemaker/membership.ts';
@@ -13,6 +14,7 @@ import { readConnectionHistories } from './devices.ts';
 import { hasLeaseExpired } from './lease.ts';
 import { hasConnectedSinceBoot } from './rules/connection-history.ts';
 import {
+  areRecordsIncomplete,
   type DrbdCibState,
   parseDrbdCibState,
   toComparisonPropertyName,
@@ -103,7 +105,8 @@ export async function commitCibProperties(
 }
 
 /**
- * Deletes the write guards of the absent nodes, and all seals, if this node has booted without a majority.
+ * Marks the records of the absent nodes as incomplete, and deletes all seals, if this node has booted without
+ * a majority.
  *
  * A write guard says: "if this node has written without its DRBD peer, the CIB has a record of that". Our CIB
  * cannot guarantee that, because it may lack records from the time when this node was down. It will also
@@ -115,16 +118,23 @@ export async function commitCibProperties(
 async function distrustAbsentNodes(
   env: Env,
   state: ClusterState,
-  { guards, comparisons }: DrbdCibState,
+  { comparisons }: DrbdCibState,
 ): Promise<Attempt> {
   const hasAllRecords =
     hasMajorityOfNodes(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
   if (hasAllRecords) return DONE;
 
-  const guarded = [...guards.keys()];
-  const absent = guarded.filter((node) => !isOnline(state, node, guarded));
-  const names = [...absent.map(toWriteGuardPropertyName), ...comparisons.map(toComparisonPropertyName)];
-  return await deleteProperties(env, names, CIB_TIMEOUT_MS);
+  const ssconf = readSsconf(env.files);
+  if (ssconf.kind !== 'ok') return failure(`${ssconf.file} is ${ssconf.kind}`);
+
+  const { nodeList } = ssconf.value;
+  const marks = nodeList
+    .filter((node) => !isOnline(state, node, nodeList))
+    .map((node) => [toWriteGuardPropertyName(node), 'incomplete'] as const);
+  const marked = await setProperties(env, marks, CIB_TIMEOUT_MS);
+  if (marked.kind === 'failed') return marked;
+
+  return await deleteProperties(env, comparisons.map(toComparisonPropertyName), CIB_TIMEOUT_MS);
 }
 
 /** Whether Pacemaker shows `node`, which is one of `ganetiNames`, as online and clean. */
@@ -143,7 +153,11 @@ function isOnline({ nodes }: ClusterState, node: string, ganetiNames: readonly s
  */
 export async function releaseWriteGuards(env: Env, only?: string): Promise<Attempt> {
   const records = await queryNewerDataRecords(env);
-  const guarded = [...(records?.guards.keys() ?? [])];
+  if (records === undefined) return DONE;
+
+  const guarded = [...records.guards.keys()].filter(
+    (node) => node === only || !areRecordsIncomplete(records, node),
+  );
   if (guarded.length === 0) return DONE;
 
   const writeQuorum = await checkQuorumForCibWrite(env);
@@ -181,10 +195,10 @@ export async function relaxWriteGuard(env: Env, node: string): Promise<Attempt> 
 export async function requestNewWriteGuards(
   env: Env,
   state: ClusterState,
-  { guards }: DrbdCibState,
+  records: DrbdCibState,
   me: string,
 ): Promise<Attempt> {
-  const guarded = [...guards.keys()];
+  const guarded = [...records.guards.keys()].filter((node) => !areRecordsIncomplete(records, node));
 
   // Include an online node that is unclean. It may be fenced before it has recorded its writes.
   const others = guarded.filter(

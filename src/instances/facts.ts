@@ -48,6 +48,8 @@ export interface DrbdDiskStateOnNode {
    * When the node began to write without its DRBD peer, if it has not been able to record that in the CIB.
    */
   readonly unrecordedSinceMs?: number | undefined;
+  /** The same time, if the node has recorded it. Its CIB may have been another one than ours. */
+  readonly recordedSinceMs?: number | undefined;
   /** The state from DRBD's on-disk metadata. Set only for an inactive copy that DRBD would not promote. */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
   /** Whether the metadata of an inactive copy have our seal. They are read only if the answer matters. */

@@ -81,6 +81,7 @@ describe("our properties with Pacemaker's own tools", { skip: needsRoot }, () =>
     ] as const) {
       assert.deepEqual(await raiseAdminEpoch(env, ring, TIMEOUT_MS), DONE);
       assert.match(text(), new RegExp(` admin_epoch="${epoch}".*<primitive `, 's'));
+      assert.match(text(), new RegExp(`name="ganeti-ha-epoch" value="${epoch}"`), 'so that it is saved');
     }
   });
 });

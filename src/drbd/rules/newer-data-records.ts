@@ -30,7 +30,11 @@ type GuardState =
   /** The node is about to stop recording lost DRBD peers. Other nodes must no longer rely on its records. */
   | 'releasing'
   /** The node's running guests may write without a record, because no failover could follow its loss. */
-  | 'relaxed';
+  | 'relaxed'
+  /** This CIB may lack records that the node has stored in another. Only that node can end this state. */
+  | 'incomplete';
+
+const EXPLICIT_GUARD_STATES = ['guarded', 'relaxed', 'incomplete'] as const;
 
 /** The result of comparing the two inactive copies of a disk. */
 interface Comparison {
@@ -151,7 +155,7 @@ export function parseDrbdCibState(properties: Readonly<Record<string, string>>):
     if (name.startsWith(GUARD_PREFIX)) {
       guards.set(
         name.slice(GUARD_PREFIX.length),
-        value === 'guarded' || value === 'relaxed' ? value : 'releasing',
+        EXPLICIT_GUARD_STATES.find((state) => state === value) ?? 'releasing',
       );
     } else if (name.startsWith(AHEAD_PREFIX)) {
       ahead.push(parseAhead(value));
@@ -171,6 +175,11 @@ export function parseDrbdCibState(properties: Readonly<Record<string, string>>):
 export function hasSealRecord({ siteHelper, comparisons, exempt }: DrbdCibState, volume: string): boolean {
   const isSealed = comparisons.some((comparison) => comparison.volume === volume && comparison.isSealed);
   return isSealed && siteHelper !== undefined && !exempt.includes(volume);
+}
+
+/** Whether the CIB may lack records of `node`, because it stems from a node that booted without a majority. */
+export function areRecordsIncomplete({ guards }: DrbdCibState, node: string): boolean {
+  return guards.get(node) === 'incomplete';
 }
 
 /** Returns the record that `node` has newer data on `volume`. Records with `isGivenUp` are found too. */

@@ -12,6 +12,7 @@ import {
   isResyncing,
 } from '../../drbd/rules/device.ts';
 import {
+  areRecordsIncomplete,
   type DrbdCibState,
   findNewerDataRecord,
   hasSealRecord,
@@ -110,8 +111,27 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   if (local === undefined || records === undefined) return { kind: 'unknown' };
   if (peerRecord?.isGivenUp === true) return GOOD;
 
-  // The peer is not known to have newer data. Now check whether it could have written without our knowledge.
-  const diskFacts = { volume, local, records, hasPeerAnswered: peer !== undefined };
+  return judgeWithoutPeerRecord(facts, node, { volume, local, records });
+}
+
+/** Judges a copy whose peer is not recorded as ahead, by whether that peer could have written unnoticed. */
+function judgeWithoutPeerRecord(
+  facts: MirrorFacts,
+  node: string,
+  { volume, local, records }: Pick<DiskCopyFacts, 'volume' | 'local' | 'records'>,
+): CopyState {
+  const { primary, secondary } = facts;
+  const peerNode = node === primary ? secondary : primary;
+  const peer = findEnd(facts, volume, peerNode);
+
+  // The peer's own list of its records counts until it has restored them in this CIB.
+  // Scenario: `a-returning-node-protects-its-writes-before-it-has-restored-its-records`.
+  const mayLackRecords = !hasAllRecords(facts, node) || areRecordsIncomplete(records, peerNode);
+  if (mayLackRecords && peer?.recordedSinceMs !== undefined) {
+    return { kind: 'outdated', sinceMs: peer.recordedSinceMs };
+  }
+
+  const diskFacts = { volume, local, records, mayLackRecords, hasPeerAnswered: peer !== undefined };
   return node === primary ? judgePrimaryDisk(facts, diskFacts) : judgeSecondaryDisk(facts, diskFacts);
 }
 
@@ -144,6 +164,8 @@ interface DiskCopyFacts {
   readonly volume: string;
   readonly local: DrbdDiskStateOnNode;
   readonly records: DrbdCibState;
+  /** Whether the peer may have stored newer-data records that this CIB has never received. */
+  readonly mayLackRecords: boolean;
   readonly hasPeerAnswered: boolean;
 }
 
@@ -161,7 +183,7 @@ function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   if (local.device?.role === 'Primary' || isRecordedAhead) return GOOD;
 
   const hasHandler = records.siteHelper !== undefined;
-  const mayHaveMissedFailover = hasHandler && !hasPeerAnswered && !hasAllRecords(facts, facts.primary);
+  const mayHaveMissedFailover = hasHandler && !hasPeerAnswered && copy.mayLackRecords;
   return mayHaveMissedFailover ? { kind: 'doubtful', sinceMs: undefined } : GOOD;
 }
 
@@ -185,10 +207,7 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
 
   // This primary node always stores a newer-data record in the CIB before it writes without its peer. There
   // is no such record, so the secondary copy is current.
-  if (
-    mustRecordUnreplicatedWrites(records, volume, facts.primary, hasPeerAnswered) &&
-    hasAllRecords(facts, facts.secondary)
-  ) {
+  if (mustRecordUnreplicatedWrites(records, volume, facts.primary, hasPeerAnswered) && !copy.mayLackRecords) {
     return GOOD;
   }
 

@@ -96,6 +96,8 @@ step('the working master keeps its role when the other side of a fork returns', 
     'the role was not restarted',
   );
   assert.deepEqual(await qemuStates(lab, 'shop'), { h1: 'running' });
+  assert.deepEqual(await qemuStates(lab, 'db'), {}, 'db still does not start on the old copy');
+  await runStep(lab, 'h1', "cibadmin --query | grep 'drbd-ahead-.*-h2'");
 });
 
 step("readmit ends the fork with the master's configuration, and with the newer DRBD copy", async () => {

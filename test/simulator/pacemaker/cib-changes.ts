@@ -1,5 +1,6 @@
 // The changes that ganeti-ha makes with cibadmin: several properties at once, constraints, and `admin_epoch`.
 
+import { EPOCH_PROPERTY } from '../../../src/pacemaker/changes/properties.ts';
 import { PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
 import { CONSTRAINT_SET, setProperty, writeCib } from './cib.ts';
 import { type Cluster, listRunningMembers, type Member, type Partition } from './model.ts';
@@ -30,26 +31,37 @@ export async function changeCib(
 
   const sharing = listRunningMembers(member.partition, cluster.members);
   const before = member.properties;
-  for (const [, name = '', value] of request.matchAll(/name=['"]([^'"]+)['"](?: value="([^"]*)")?/g)) {
-    if (before.sets.get(PROPERTY_SET_ID)?.get(name) === value) continue;
-    setProperty(sharing, PROPERTY_SET_ID, name, value);
-
-    const shortName = name.replace(/^ganeti-ha-/, '');
-    const change = value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`;
-    cluster.world.log(member.host, `cib: ${shortName}${change}`);
-  }
-
+  changeProperties(cluster, member, sharing, request);
   changeConstraint(cluster, member, sharing, request);
+
+  // Pacemaker does not save a change of `admin_epoch` alone. The simulator assumes the worst, and loses it.
+  if (member.properties === before) return true;
+
   const adminEpoch = /admin_epoch="(\d+)"/.exec(request)?.[1];
   if (adminEpoch !== undefined) {
     for (const peer of sharing) peer.properties = { ...peer.properties, adminEpoch: Number(adminEpoch) };
   }
 
-  if (member.properties === before) return true;
-
   for (const peer of sharing) writeCib(cluster, peer);
   changed(member.partition);
   return true;
+}
+
+function changeProperties(
+  { world }: Cluster,
+  member: Member,
+  sharing: readonly Member[],
+  request: string,
+): void {
+  for (const [, name = '', value] of request.matchAll(/name=['"]([^'"]+)['"](?: value="([^"]*)")?/g)) {
+    if (member.properties.sets.get(PROPERTY_SET_ID)?.get(name) === value) continue;
+    setProperty(sharing, PROPERTY_SET_ID, name, value);
+    if (name === EPOCH_PROPERTY) continue;
+
+    const shortName = name.replace(/^ganeti-ha-/, '');
+    const change = value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`;
+    world.log(member.host, `cib: ${shortName}${change}`);
+  }
 }
 
 function changeConstraint(

@@ -11,6 +11,7 @@ import {
   requestNewWriteGuards,
 } from '../../../src/drbd/store.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { deviceOf } from './devices.ts';
 import { DrbdHost, GUARDED, OWN, RAISE, recordOf, SET_OWN } from './host.ts';
 
@@ -54,6 +55,19 @@ describe('a commit', () => {
     );
   });
 
+  it('ends only when Pacemaker has saved the new admin_epoch', async () => {
+    const { env } = new DrbdHost('primary');
+    const versions = ['<cib admin_epoch="0"/>', '<cib admin_epoch="0"/>', '<cib admin_epoch="999"/>'];
+    const sleep = async (): Promise<void> => void env.files.write(CIB_FILE, versions.shift() ?? '');
+    await sleep();
+
+    const committed = await commitCibProperties(
+      { ...env, clock: { ...env.clock, monotonic: () => 0, sleep } },
+      [RECORD],
+    );
+    assert.deepEqual([committed.kind, versions], ['ok', []]);
+  });
+
   it('of a majority keeps the guard of an absent node', async () => {
     const host = new DrbdHost('waiting', TWO_GUARDS);
     host.nodes.b = { online: false };
@@ -69,15 +83,30 @@ describe('one of two nodes that commits alone', () => {
     return host;
   }
 
-  it("removes the other's guard before its CIB wins, because it may have missed records before its boot", async () => {
+  it("marks the other's records as incomplete before its own CIB wins", async () => {
     const host = loneHost();
     await commitCibProperties(host.env, [RECORD]);
-    assert.deepEqual(host.changes, [SET_OWN, 'delete drbd-guard-b', RAISE]);
+    assert.deepEqual(
+      host.changes,
+      [SET_OWN, 'set drbd-guard-b incomplete', 'set drbd-guard-c incomplete', RAISE],
+      'c has had no guard',
+    );
   });
 
-  it('fails if it cannot remove that guard', async () => {
+  it('fails if it cannot mark them', async () => {
     const host = loneHost();
-    host.failing = /--delete-all/;
+    host.afterWrite = () => {
+      host.failing = /--xml-pipe/;
+    };
+    assert.deepEqual(
+      [(await commitCibProperties(host.env, [RECORD])).kind, host.changes],
+      ['failed', [SET_OWN]],
+    );
+  });
+
+  it("fails if it cannot list Ganeti's nodes", async () => {
+    const host = loneHost();
+    host.env.files.remove('/var/lib/ganeti/ssconf_node_list');
     assert.deepEqual(
       [(await commitCibProperties(host.env, [RECORD])).kind, host.changes],
       ['failed', [SET_OWN]],
@@ -105,6 +134,12 @@ describe('the release of guards', () => {
     });
   }
 
+  it('leaves the mark for incomplete records to its own node', async () => {
+    const host = new DrbdHost('primary', { ...GUARDED, 'drbd-guard-b': 'incomplete' });
+    assert.deepEqual([await releaseWriteGuards(host.env), listGuarded(host)], [DONE, ['b']]);
+    assert.deepEqual([await releaseWriteGuards(host.env, 'b'), listGuarded(host)], [DONE, []]);
+  });
+
   it('writes nothing for a node that has no guard', async () => {
     const host = new DrbdHost('primary', TWO_GUARDS);
     assert.deepEqual([await releaseWriteGuards(host.env, 'c'), host.changes], [DONE, []]);
@@ -130,8 +165,8 @@ describe('the release of guards', () => {
 });
 
 it('a node whose lease has lapsed also distrusts a peer that is online, but about to be fenced', async () => {
-  const host = new DrbdHost('primary', TWO_GUARDS);
-  host.nodes = { a: {}, b: { unclean: true } };
+  const host = new DrbdHost('primary', { ...TWO_GUARDS, 'drbd-guard-c': 'incomplete' });
+  host.nodes = { a: {}, b: { unclean: true }, c: {} };
   const { value: state } = await checkQuorumForCibWrite(host.env);
   const records = await queryNewerDataRecords(host.env);
   assert.ok(state && records);

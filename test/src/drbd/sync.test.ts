@@ -118,6 +118,19 @@ describe('a primary that has lost its peer', () => {
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
   });
 
+  it('stores its record again before it ends the state "incomplete"', async () => {
+    const host = await settled();
+    await losePeer(host);
+    host.disk.put('/proc/drbd', '');
+    host.properties.delete(OWN);
+    host.properties.set('drbd-guard-a', 'incomplete');
+    host.changes.length = 0;
+
+    await syncNewerDataRecordsToCib(host.env, 'all');
+
+    assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
+  });
+
   it('removes its record after the resync', async () => {
     const host = await settled();
     await losePeer(host);

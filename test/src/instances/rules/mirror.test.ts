@@ -55,10 +55,19 @@ function answerOf(
 }
 
 /** By default both nodes have promised, and nothing is recorded. */
-function factsOf({ a, b, history, storedDisk, isSealed, unrecordedMs, ...rest }: Given): MirrorFacts {
+function factsOf({
+  a,
+  b,
+  history,
+  storedDisk,
+  isSealed,
+  unrecordedMs,
+  recordedSinceMs,
+  ...rest
+}: Given): MirrorFacts {
   const answers = new Map([
     ['a', answerOf(a, { history: undefined, unrecordedSinceMs: unrecordedMs })],
-    ['b', answerOf(b, { history, storedDisk, isSealed })],
+    ['b', answerOf(b, { history, storedDisk, isSealed, recordedSinceMs })],
   ]);
   const defaults = { primary: 'a', secondary: 'b', volumes: [VOLUME], isActive: true, hasMajority: true };
   return { ...defaults, answers, records: armedWith(), ...rest };
@@ -455,4 +464,18 @@ describe('the copy of a primary node with a relaxed guard', () => {
     ],
     { records: { ...armedWith(), guards: new Map([['a', 'relaxed']]) } },
   );
+});
+
+describe('the copy on a primary node that has booted alone', () => {
+  const incomplete = { records: { ...armedWith(), guards: new Map([['b', 'incomplete' as const]]) } };
+  const idle = { a: 'no device', b: 'no device' } as const;
+  const withOwnRecord = { ...idle, recordedSinceMs: SINCE_MS };
+
+  judgeAll('a', [
+    ['if its peer lists a record before it has joined', { ...withOwnRecord, hasMajority: false }, 'outdated'],
+    ['if its peer has joined, but not restored that record', { ...withOwnRecord, ...incomplete }, 'outdated'],
+    ['if only a third node has restored the majority', { ...idle, ...incomplete, b: 'dead' }, 'doubtful'],
+    ['if its peer lists no record', { ...idle, ...incomplete }, 'good'],
+    ['if a complete CIB has dropped the record that its peer still lists', withOwnRecord, 'good'],
+  ]);
 });
