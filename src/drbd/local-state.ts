@@ -23,6 +23,8 @@ interface LocalDrbdState {
   readonly unrecorded: NewerDataSinceMsByVolume;
   /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
   readonly recorded: NewerDataSinceMsByVolume;
+  /** The nodes whose records the CIB, when last read, marked as incomplete. */
+  readonly incomplete: readonly string[];
   /** The CIB's records that a DRBD peer has newer data than this node, as last read. */
   readonly rivals: readonly NewerDataRecord[];
   readonly sealed: SealedVolumes;
@@ -48,6 +50,7 @@ const LOCAL_STATE = v.object({
   ),
   unrecorded: v.fallback(v.record(v.string(), v.number()), {}),
   recorded: v.fallback(v.record(v.string(), v.number()), {}),
+  incomplete: v.fallback(v.array(v.string()), []),
   rivals: v.fallback(
     v.array(v.object({ volume: v.string(), node: v.string(), sinceMs: v.number(), isGivenUp: v.boolean() })),
     [],
@@ -88,13 +91,21 @@ export function restorePendingNewerDataRecords(
   me: string,
 ): NewerDataSinceMsByVolume {
   const hasLostGuard = local.duty.kind === 'all' && currentScope.kind === 'none';
-  const mayBeReplaced = hasLostGuard || areRecordsIncomplete(records, me);
+  // The CIB of a lone node can lose too, and its marks then disappear together with its records.
+  // Scenario: `a-lone-node-restores-its-records-if-its-cib-loses`.
+  const hasLostMark = local.incomplete.some((node) => !areRecordsIncomplete(records, node));
+  const mayBeReplaced = hasLostGuard || hasLostMark || areRecordsIncomplete(records, me);
   const formerRecords = mayBeReplaced ? Object.entries(local.recorded) : [];
   const lostRecords = formerRecords.filter(
     ([volume]) => findNewerDataRecord(records, volume, me) === undefined,
   );
 
   return { ...Object.fromEntries(lostRecords), ...local.unrecorded };
+}
+
+/** Returns the nodes whose records the CIB marks as incomplete. */
+export function listNodesWithIncompleteRecords(records: DrbdCibState): readonly string[] {
+  return [...records.guards.keys()].filter((node) => areRecordsIncomplete(records, node));
 }
 
 /** Merges `change` into the local DRBD state. The file is written only if its content changes. */

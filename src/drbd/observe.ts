@@ -12,7 +12,11 @@ import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { type ConfiguredDrbdDevice, readDevicesFromProcDrbd, readSettingsFromFiles } from './devices.ts';
 import { type FencePeerCall, listFencePeerCalls } from './fence-peer-calls.ts';
 import { renewLease } from './lease.ts';
-import { readLocalDrbdState, restorePendingNewerDataRecords } from './local-state.ts';
+import {
+  listNodesWithIncompleteRecords,
+  readLocalDrbdState,
+  restorePendingNewerDataRecords,
+} from './local-state.ts';
 import type { Lease } from './rules/lease.ts';
 import { EMPTY_DRBD_CIB_STATE, parseDrbdCibState } from './rules/newer-data-records.ts';
 import {
@@ -41,6 +45,8 @@ export interface DrbdSnapshot extends DrbdNodeFacts {
   readonly guardScope: WriteGuardedVolumes;
   /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
   readonly recorded: NewerDataSinceMsByVolume;
+  /** The nodes whose records the CIB, when last read, marked as incomplete. */
+  readonly incomplete: readonly string[];
   /**
    * Whether guests should keep writing even if the loss of a DRBD peer cannot be recorded in the CIB. True
    * during a `gnt-ha pause`, in observe mode, and while Pacemaker is being stopped.
@@ -92,7 +98,7 @@ export async function observeDrbd(
     nowMs,
     devices,
     records,
-    unrecorded: restorePendingNewerDataRecords(local, records, guardScope, me),
+    unrecorded: hasCib ? restorePendingNewerDataRecords(local, records, guardScope, me) : local.unrecorded,
   };
 
   return {
@@ -101,6 +107,7 @@ export async function observeDrbd(
       ...facts,
       unrecorded: computePendingNewerDataRecords(facts),
       recorded: hasCib ? listOwnNewerDataRecords(facts) : local.recorded,
+      incomplete: hasCib ? listNodesWithIncompleteRecords(records) : local.incomplete,
       calls,
       lease: renewed?.lease,
       writeQuorum: hasCib ? writeQuorum : PACEMAKER_IS_SILENT,

@@ -101,7 +101,7 @@ export async function commitCibProperties(
   // Raise `admin_epoch`, now that the write is known to have had quorum. When partitions join, the CIB with
   // the highest `admin_epoch` wins, however many changes a minority has made.
   const raised = await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
-  return raised.kind === 'failed' ? raised : { kind: 'ok', value: records };
+  return raised.kind === 'failed' ? raised : distrusted;
 }
 
 /**
@@ -109,32 +109,42 @@ export async function commitCibProperties(
  * a majority.
  *
  * A write guard says: "if this node has written without its DRBD peer, the CIB has a record of that". Our CIB
- * cannot guarantee that, because it may lack records from the time when this node was down. It will also
+ * cannot guarantee that, because it may lack records from the time when this node was down. It may also
  * replace the CIB that has those records.
  *
  * When an absent node returns, it restores its records and then sets a new guard.
  * Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
+ *
+ * @returns `records` with the new marks.
  */
 async function distrustAbsentNodes(
   env: Env,
   state: ClusterState,
-  { comparisons }: DrbdCibState,
-): Promise<Attempt> {
+  records: DrbdCibState,
+): Promise<Result<DrbdCibState>> {
   const hasAllRecords =
     hasMajorityOfNodes(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
-  if (hasAllRecords) return DONE;
+  if (hasAllRecords) return { kind: 'ok', value: records };
 
   const ssconf = readSsconf(env.files);
   if (ssconf.kind !== 'ok') return failure(`${ssconf.file} is ${ssconf.kind}`);
 
   const { nodeList } = ssconf.value;
-  const marks = nodeList
+  const guards = nodeList
     .filter((node) => !isOnline(state, node, nodeList))
-    .map((node) => [toWriteGuardPropertyName(node), 'incomplete'] as const);
+    .map((node) => [node, 'incomplete'] as const);
+  const marks = guards.map(([node, guard]) => [toWriteGuardPropertyName(node), guard] as const);
   const marked = await setProperties(env, marks, CIB_TIMEOUT_MS);
   if (marked.kind === 'failed') return marked;
 
-  return await deleteProperties(env, comparisons.map(toComparisonPropertyName), CIB_TIMEOUT_MS);
+  const unsealed = await deleteProperties(
+    env,
+    records.comparisons.map(toComparisonPropertyName),
+    CIB_TIMEOUT_MS,
+  );
+  if (unsealed.kind === 'failed') return unsealed;
+
+  return { kind: 'ok', value: { ...records, guards: new Map([...records.guards, ...guards]) } };
 }
 
 /** Whether Pacemaker shows `node`, which is one of `ganetiNames`, as online and clean. */

@@ -22,7 +22,7 @@ import {
   listFencePeerCalls,
   reportSuspendedIoAsHealthProblem,
 } from './fence-peer-calls.ts';
-import { readLocalDrbdState, updateLocalDrbdState } from './local-state.ts';
+import { listNodesWithIncompleteRecords, readLocalDrbdState, updateLocalDrbdState } from './local-state.ts';
 import { runLocked } from './lock.ts';
 import { abortMigrationOfDevice, mustDelayFencePeerForMigration } from './migration.ts';
 import { type DrbdSnapshot, observeDrbd, type QuorateSnapshot } from './observe.ts';
@@ -104,6 +104,7 @@ async function runRound(
     duty: snapshot.guardScope,
     unrecorded: snapshot.unrecorded,
     recorded: snapshot.recorded,
+    incomplete: snapshot.incomplete,
     sealed: keepBindingSeals(readLocalDrbdState(env).sealed, snapshot),
     rivals: listRecordsBlockingPromotion(me, devices, records.ahead),
   });
@@ -298,7 +299,8 @@ function saveOutcomeLocally(
   if (!isStored || snapshot.writeQuorum.kind !== 'ok') return updateLocalDrbdState(env, { unrecorded });
 
   const recorded = listOwnNewerDataRecords({ ...snapshot, records: stored.records });
-  return updateLocalDrbdState(env, { unrecorded, recorded });
+  const incomplete = listNodesWithIncompleteRecords(stored.records);
+  return updateLocalDrbdState(env, { unrecorded, recorded, incomplete });
 }
 
 /**
