@@ -20,7 +20,7 @@ import {
   toComparisonPropertyName,
   toWriteGuardPropertyName,
 } from './rules/newer-data-records.ts';
-import { explainMissingCibWriteQuorum, hasMajorityOfNodes } from './rules/write-quorum.ts';
+import { explainMissingCibWriteQuorum, hasMajorityOfNodes, isMajorityAbsent } from './rules/write-quorum.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
@@ -106,10 +106,10 @@ export async function commitCibProperties(
 
 /**
  * Marks the records of the absent nodes as incomplete, and deletes all seals, if this node has booted without
- * a majority.
+ * a majority, or if most nodes are absent.
  *
  * A write guard says: "if this node has written without its DRBD peer, the CIB has a record of that". Our CIB
- * cannot guarantee that, because it may lack records from the time when this node was down. It may also
+ * cannot guarantee that, because it may lack records from the time when this node was away. It may also
  * replace the CIB that has those records.
  *
  * When an absent node returns, it restores its records and then sets a new guard.
@@ -122,8 +122,8 @@ async function distrustAbsentNodes(
   state: ClusterState,
   records: DrbdCibState,
 ): Promise<Result<DrbdCibState>> {
-  const hasAllRecords =
-    hasMajorityOfNodes(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
+  const hasConnected = hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
+  const hasAllRecords = hasMajorityOfNodes(state) || (hasConnected && !isMajorityAbsent(state));
   if (hasAllRecords) return { kind: 'ok', value: records };
 
   const ssconf = readSsconf(env.files);

@@ -1,7 +1,7 @@
 // Collects the input of the mirror rules from the nodes' answers and Ganeti's configuration.
 
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
-import { hasMajorityOfNodes } from '../drbd/rules/write-quorum.ts';
+import { hasMajorityOfNodes, isMajorityAbsent } from '../drbd/rules/write-quorum.ts';
 import type { InstancePlacementConfig } from '../ganeti/guest-config.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
 import { type InstanceQueryResults, listDrbdDisks } from './ask-nodes.ts';
@@ -24,6 +24,7 @@ export function determineMirrorState(
     answers,
     records,
     hasMajority: cluster?.answer.kind === 'ok' && hasMajorityOfNodes(cluster.answer.value),
+    isMajorityAbsent: cluster?.answer.kind === 'ok' && isMajorityAbsent(cluster.answer.value),
   };
   const hasGuest = !guests.every(isMigrationLeftover);
   return summarizeMirror(facts, hasGuest);

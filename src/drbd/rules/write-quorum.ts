@@ -35,6 +35,15 @@ export function hasMajorityOfNodes(
 }
 
 /**
+ * Whether the absent nodes are a majority. They could then store records without fencing this partition.
+ * Scenario: `the-last-of-three-nodes-does-not-trust-its-records`.
+ */
+export function isMajorityAbsent({ nodes }: ClusterState): boolean {
+  const clusterNodes = nodes.filter(({ type }) => type === 'member');
+  return clusterNodes.filter(hasCurrentCib).length * 2 < clusterNodes.length;
+}
+
+/**
  * Whether the loss of any node would end the quorum, so that no failover could follow it.
  *
  * A lost node that is not fenced yet may be back at any moment, so the answer is no until then.

@@ -45,6 +45,8 @@ export interface MirrorFacts {
    * records that were stored while its nodes were down.
    */
   readonly hasMajority: boolean;
+  /** Whether more than half of the cluster's nodes are outside this partition. */
+  readonly isMajorityAbsent?: boolean;
 }
 
 /** The state of one DRBD copy, which is `unknown` if its node does not answer or the CIB cannot be read. */
@@ -229,15 +231,16 @@ function mayLackUnsentWrites(end: DrbdDiskStateOnNode, isActive: boolean): boole
 /**
  * Whether this partition's CIB is sure to have all newer-data records. Either of these is enough:
  * - The partition has a majority of the nodes.
- * - `node` has been connected to a DRBD peer since it booted.
+ * - It has half of them, and `node` has been connected to a DRBD peer since it booted. The other half cannot
+ *   store a record before it has fenced this one.
  *
- * Otherwise the absent nodes may have stored records while `node` was down.
+ * Otherwise the absent nodes may have stored records while `node` was down or cut off.
  * Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
  */
-function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boolean {
+function hasAllRecords({ hasMajority, isMajorityAbsent, answers }: MirrorFacts, node: string): boolean {
   const answer = answers.get(node);
   const ends = answer?.kind === 'answered' ? [...answer.drbd.values()] : [];
-  return hasMajority || hasConnectedSinceBoot(ends.map((end) => end.history));
+  return hasMajority || (!isMajorityAbsent && hasConnectedSinceBoot(ends.map((end) => end.history)));
 }
 
 /**

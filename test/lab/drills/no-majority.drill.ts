@@ -41,7 +41,7 @@ drill(
     await lab.setBmcState({ dead });
     await Promise.all(dead.map((host) => lab.kill(host)));
     await waitForNodeRoleStopped(lab, third);
-    await runWithoutMajority(lab, third, dead);
+    await runWithoutMajority(lab, third, dead, 'db');
     await Promise.all(['shop', 'db', 'wiki'].map((name) => client.waitUntilHeard(name, { on: third })));
     assertNeverRestarted(client, 'wiki');
 
@@ -96,7 +96,7 @@ for (const when of ['together with it', 'before it'] as const) {
       await lab.setBmcState({ dead });
       await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
       await waitForNodeRoleStopped(lab, third);
-      await runWithoutMajority(lab, third, dead, when === 'before it' ? 'db' : undefined);
+      await runWithoutMajority(lab, third, dead, 'db');
       await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name, { on: third })));
 
       await lab.setBmcState({ dead: [] });

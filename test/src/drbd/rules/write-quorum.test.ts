@@ -6,6 +6,7 @@ import {
   explainMissingCibWriteQuorum,
   hasMajorityOfNodes,
   isFailoverImpossible,
+  isMajorityAbsent,
 } from '../../../../src/drbd/rules/write-quorum.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/offline-node.ts';
@@ -105,6 +106,23 @@ describe('the authority to store a record', () => {
 
 it('all members that are online count for the majority', () =>
   assert.ok(hasMajorityOfNodes(clusterStateOf())));
+
+describe('a majority', () => {
+  for (const [title, kinds, isAbsent] of [
+    ['is absent if one of three nodes is left', ['here', 'fenced', 'fenced', 'remote'], true],
+    ['is not absent if one of two nodes is left', ['here', 'fenced'], false],
+  ] as const) {
+    it(title, () => {
+      const nodes = kinds.map((kind, id) => ({
+        ...goneNode(`n${id}`),
+        id: `${id}`,
+        attributes: {},
+        ...NODES[kind],
+      }));
+      assert.equal(isMajorityAbsent({ ...clusterStateOf(), nodes }), isAbsent);
+    });
+  }
+});
 
 describe('a failover after the loss of one more node', () => {
   for (const [title, kinds, weights, needed, isImpossible] of [

@@ -146,6 +146,7 @@ describe('the copy on the secondary node', () => {
       'doubtful',
     ],
     ['on one of two nodes that was connected since its boot', { ...DEAD, hasMajority: false }, 'good'],
+    ['on the last of three nodes', { ...DEAD, hasMajority: false, isMajorityAbsent: true }, 'doubtful'],
     ['if the dead node has stored a record', { ...DEAD, ...AHEAD }, 'outdated'],
     [
       'by a record, although it still believes in its connection',
