@@ -30,5 +30,7 @@ modprobe dm_snapshot
 modprobe drbd usermode_helper=/usr/lib/lab-storage/kernel-helper.sh
 vgchange -ay xenvg || vgcreate xenvg /dev/ubda
 # A device is open as long as QEMU is connected. So DRBD refuses what it would refuse below a local QEMU.
-nbdkit --ipaddr 169.254.0.2 --threads 1 file dir=/dev
+# QEMU flushes a local device only after a write, but NBD at every exit (block/io.c, bdrv_co_flush), which would hang
+# on a suspended migration target. The filter therefore makes each write durable, and ignores the flushes.
+nbdkit --ipaddr 169.254.0.2 --threads 1 --filter=fua file dir=/dev fuamode=force
 exec python3 -IS /usr/lib/lab-storage/serve.py
