@@ -16,7 +16,7 @@ import {
   waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
-import { bootAndReadmit } from './drill-lab.ts';
+import { bootAllExcept, bootAndReadmit } from './drill-lab.ts';
 
 const drill = drbdDrillsOn();
 
@@ -61,7 +61,7 @@ drill('after a cold start without its primary node, a guest with two disks fails
   const { lab, client, primary, secondary } = scene;
   await addSecondDisk(scene);
   await Promise.all(lab.hosts.map((host) => lab.kill(host)));
-  await Promise.all(lab.hosts.filter((host) => host !== primary).map((host) => lab.boot(host)));
+  await bootAllExcept(lab, primary);
   await client.waitUntilHeard('db', { on: secondary, timeoutMs: 300_000 });
   await bootAndReadmit(lab, primary);
   return { fenced: [primary], offlined: [primary] };

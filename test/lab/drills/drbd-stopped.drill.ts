@@ -13,7 +13,7 @@ import {
   runOnMaster,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
-import { bootAndReadmit } from './drill-lab.ts';
+import { bootAllExcept, bootAndReadmit } from './drill-lab.ts';
 import { readStatusText, waitForStatus } from './guest-drills.ts';
 
 const drill = drbdDrillsOn();
@@ -104,10 +104,7 @@ drill(
     await runOnMaster(lab, ...STOP);
     await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
 
-    await Promise.all(lab.hosts.filter((host) => host !== primary).map((host) => lab.boot(host)));
-
-    // Unlike a real BMC, the lab's reports power after a shutdown, so the node would get the time of a boot.
-    await lab.exec(secondary, ['/usr/local/sbin/lab-bmc', 'off', primary]);
+    await bootAllExcept(lab, primary);
 
     const resume = "crm_mon -1 | grep -q 'partition with quorum' && gnt-ha resume --yes";
     await lab.waitFor('the end of the pause', () => lab.exec(secondary, resume), 300_000, 3_000);

@@ -224,6 +224,15 @@ export async function cleanUpFailures(lab: Lab, host: string): Promise<void> {
   await settle();
 }
 
+/** Boots all hosts except `missing`, whose BMC reports "off". All hosts must be off. */
+export async function bootAllExcept(lab: Lab, missing: string): Promise<void> {
+  const others = lab.hosts.filter((host) => host !== missing);
+  await Promise.all(others.map((host) => lab.boot(host)));
+
+  // The lab's BMC reports power until it has cut it itself, so the node would get the time of a boot.
+  await lab.exec(await lab.reachableHost(), ['/usr/local/sbin/lab-bmc', 'off', missing]);
+}
+
 /** Boots a host and waits until ganeti-node and noded run there. The node's flags in Ganeti do not change. */
 export async function bootAndWait(lab: Lab, host: string, timeoutMs = 90_000): Promise<void> {
   await lab.boot(host);

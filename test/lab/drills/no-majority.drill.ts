@@ -1,6 +1,7 @@
 // A cluster loses its quorum, and some nodes stay dead with their BMCs. Pacemaker then starts no agent by itself.
 
 import assert from 'node:assert/strict';
+import { BOOT_GRACE_MS } from '../../../src/cluster/rules/booting.ts';
 import { listNodesRunning } from '../configure.ts';
 import type { Lab } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
@@ -22,7 +23,9 @@ for (const victim of ['master', 'third'] as const) {
       await lab.setBmcState({ dead: [dead] });
       await Promise.all(lab.hosts.map((host) => lab.kill(host)));
       await Promise.all(lab.hosts.filter((host) => host !== dead).map((host) => lab.boot(host)));
-      await waitForFailedFencing(lab, second);
+      // The administrator comes after the wait for a booting node in one case, and during it in the other.
+      await waitForLocalStatus(lab, second, /held back for a node that may be booting/, 400_000);
+      if (victim === 'master') await waitForFailedFencing(lab, second, BOOT_GRACE_MS);
       assert.deepEqual(listNodesRunning(await lab.crmMon(second), 'ganeti-node'), []);
       await lab.exec(second, ['gnt-ha', 'recover', '--yes', dead], { timeoutMs: 400_000 });
       await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name)));
@@ -128,8 +131,8 @@ async function waitForOnlyMaster(lab: Lab, host: string): Promise<void> {
   await lab.waitFor(`luxid only on ${host}`, isAlone, 180_000, 1_000);
 }
 
-async function waitForFailedFencing(lab: Lab, host: string): Promise<void> {
-  await waitForLocalStatus(lab, host, /its fencing has failed.*gnt-ha recover/, 400_000);
+async function waitForFailedFencing(lab: Lab, host: string, delayMs = 0): Promise<void> {
+  await waitForLocalStatus(lab, host, /its fencing has failed.*gnt-ha recover/, delayMs + 400_000);
 }
 
 async function waitForRelaxedGuard(lab: Lab, host: string): Promise<void> {

@@ -5,7 +5,7 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
-import { waitUntilHealthy } from './drill-lab.ts';
+import { bootAllExcept, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
 import { type HistoryMark, readEventLogsSince } from './invariants.ts';
 
@@ -86,9 +86,9 @@ function listRequests(lab: Lab, mark: HistoryMark): readonly (string | undefined
 drill(
   'after a cold start without the old master, all guests come back',
   { shop: 'master', wiki: 'third' },
-  async ({ lab, client, mark, master, second, third }) => {
+  async ({ lab, client, mark, master }) => {
     await Promise.all(lab.hosts.map((host) => lab.kill(host)));
-    await Promise.all([lab.boot(second), lab.boot(third)]);
+    await bootAllExcept(lab, master);
     await waitUntilSettled(lab, client, GUESTS, COLD_START_MS);
     assert.deepEqual([...new Set(listRequests(lab, mark))], [fullName(master)]);
     return { fenced: [master], offlined: [master], offlineNow: [master] };
