@@ -175,8 +175,8 @@ interface DiskCopyFacts {
  * Judges the DRBD copy on the instance's primary node. That copy is normally good, because the guest writes
  * to it.
  *
- * The copy is `doubtful` if the node has booted in isolation. The other nodes may have failed the instance
- * over while this one was down.
+ * The copy is `doubtful` if the CIB may lack records of a silent peer. The other nodes may have failed the
+ * instance over while this one was down or cut off.
  */
 function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   const { volume, local, records, hasPeerAnswered } = copy;
@@ -186,7 +186,7 @@ function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
 
   const hasHandler = records.siteHelper !== undefined;
   const mayHaveMissedFailover = hasHandler && !hasPeerAnswered && copy.mayLackRecords;
-  return mayHaveMissedFailover ? { kind: 'doubtful', sinceMs: undefined } : GOOD;
+  return mayHaveMissedFailover ? { kind: 'doubtful', sinceMs: local.history?.connectedMs } : GOOD;
 }
 
 /** Judges a copy on the secondary node, which is good only with evidence that it has received every write. */

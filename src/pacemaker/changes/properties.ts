@@ -55,6 +55,8 @@ const SAVE_WAIT_MS = { limit: 2_000, interval: 20 } as const;
  *
  * The new epoch is at least `ring`, Corosync's ring sequence number. A later partition with quorum has a
  * higher ring number. When it raises the epoch too, its CIB wins, even if it never saw this change.
+ *
+ * The function then waits up to two seconds until this node has saved the epoch and all earlier changes.
  */
 export async function raiseAdminEpoch(
   env: Env,
@@ -64,36 +66,48 @@ export async function raiseAdminEpoch(
   const read = await runTool(env, ['cibadmin', '--query', '--no-children'], timeoutMs);
   if (read.kind === 'failed') return read;
 
-  const found = parseAdminEpoch(read.value);
+  const found = parseCibVersion(read.value);
   if (found === undefined) return failure('cibadmin printed no admin_epoch');
-  if (found === ring) return DONE;
 
-  const epoch = Math.max(found + 1, ring ?? 0);
-  const configuration = formatCrmConfig([[EPOCH_PROPERTY, String(epoch)]]);
-  const xml = `<cib admin_epoch="${epoch}"><configuration>${configuration}</configuration></cib>`;
-  const changed = await changeCib(env, ['--modify', '--xml-text', xml], timeoutMs);
+  const isRaised = found.adminEpoch === ring;
+  const adminEpoch = isRaised ? found.adminEpoch : Math.max(found.adminEpoch + 1, ring ?? 0);
+  const changed = isRaised ? DONE : await setAdminEpoch(env, adminEpoch, timeoutMs);
 
-  if (changed.kind === 'done') await waitForSavedEpoch(env, epoch);
+  if (changed.kind === 'done') await waitUntilSaved(env, { ...found, adminEpoch });
   return changed;
 }
 
-/** Waits until the CIB on this node's disk has `epoch`. A remote node has no such file, and does not wait. */
-async function waitForSavedEpoch(env: Env, epoch: number): Promise<void> {
+function setAdminEpoch(env: Env, adminEpoch: number, timeoutMs: number): Promise<Attempt> {
+  const configuration = formatCrmConfig([[EPOCH_PROPERTY, String(adminEpoch)]]);
+  const xml = `<cib admin_epoch="${adminEpoch}"><configuration>${configuration}</configuration></cib>`;
+  return changeCib(env, ['--modify', '--xml-text', xml], timeoutMs);
+}
+
+interface CibVersion {
+  readonly adminEpoch: number;
+  /** Pacemaker's count of the changes to the configuration. */
+  readonly epoch: number;
+}
+
+/** Waits until the CIB on this node's disk has reached a version. A remote node has no such file. */
+async function waitUntilSaved(env: Env, { adminEpoch, epoch }: CibVersion): Promise<void> {
   const deadlineMs = env.clock.monotonic() + SAVE_WAIT_MS.limit;
 
   while (env.clock.monotonic() < deadlineMs) {
     const file = env.files.read(CIB_FILE);
-    const saved = file.kind === 'ok' ? parseAdminEpoch(file.value) : undefined;
-    if (saved === undefined || saved >= epoch) return;
+    const saved = file.kind === 'ok' ? parseCibVersion(file.value) : undefined;
+    const isBehind = saved !== undefined && (saved.adminEpoch < adminEpoch || saved.epoch < epoch);
+    if (!isBehind) return;
 
     await env.clock.sleep(SAVE_WAIT_MS.interval);
   }
   env.log('warning', `Pacemaker has not saved ${CIB_FILE}. Check that its file system has free space.`);
 }
 
-function parseAdminEpoch(xml: string): number | undefined {
-  const digits = / admin_epoch="(\d+)"/.exec(xml)?.[1];
-  return digits === undefined ? undefined : Number(digits);
+function parseCibVersion(xml: string): CibVersion | undefined {
+  const adminEpoch = / admin_epoch="(\d+)"/.exec(xml)?.[1];
+  const epoch = / epoch="(\d+)"/.exec(xml)?.[1] ?? 0;
+  return adminEpoch === undefined ? undefined : { adminEpoch: Number(adminEpoch), epoch: Number(epoch) };
 }
 
 function isOwnName(name: string): boolean {

@@ -211,7 +211,7 @@ export class DrbdHost {
   }
 
   private answerCibadmin({ args, input = '' }: Command): string {
-    if (args.includes('--no-children')) return '<cib admin_epoch="0"/>';
+    if (args.includes('--no-children')) return '<cib admin_epoch="0" epoch="7"/>';
     if (args.includes('--xml-text')) return this.note('raise admin_epoch');
     for (const [, name = ''] of args.join().matchAll(/@name='ganeti-ha-(.*?)'/g)) {
       if (this.properties.delete(name)) this.note(`delete ${name}`);

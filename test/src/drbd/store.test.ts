@@ -55,9 +55,13 @@ describe('a commit', () => {
     );
   });
 
-  it('ends only when Pacemaker has saved the new admin_epoch', async () => {
+  it('ends only when Pacemaker has saved the record and the new admin_epoch', async () => {
     const { env } = new DrbdHost('primary');
-    const versions = ['<cib admin_epoch="0"/>', '<cib admin_epoch="0"/>', '<cib admin_epoch="999"/>'];
+    const versions = [
+      '<cib admin_epoch="0" epoch="7"/>',
+      '<cib admin_epoch="999" epoch="6"/>',
+      '<cib admin_epoch="999" epoch="7"/>',
+    ];
     const sleep = async (): Promise<void> => void env.files.write(CIB_FILE, versions.shift() ?? '');
     await sleep();
 
