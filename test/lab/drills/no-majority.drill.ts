@@ -61,7 +61,7 @@ drill(
 
 drill(
   'the last online node becomes master beside an offline node, after the plug of the master was pulled',
-  { shop: 'second', wiki: 'third' },
+  { shop: 'second', blog: 'third' },
   async ({ lab, client, master, second, third }) => {
     await lab.kill(second);
     await waitForOffline(lab, second, Date.now() / 1_000, 120_000);
@@ -73,7 +73,7 @@ drill(
     await lab.exec(third, ['gnt-ha', 'recover', '--ignore-limit', master]);
     await lab.exec(third, ['gnt-ha', 'recover', '--yes', master], { timeoutMs: 400_000 });
     await client.waitUntilHeard('shop', { on: third });
-    assertNeverRestarted(client, 'wiki');
+    assertNeverRestarted(client, 'blog');
     await lab.setBmcState({ dead: [] });
     await lab.boot(master);
     const dead = [second, master];
