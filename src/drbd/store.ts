@@ -20,7 +20,7 @@ import {
   toComparisonPropertyName,
   toWriteGuardPropertyName,
 } from './rules/newer-data-records.ts';
-import { explainMissingCibWriteQuorum, hasMajorityOfNodes, isMajorityAbsent } from './rules/write-quorum.ts';
+import { explainMissingCibWriteQuorum, hasAllRecords, measurePartition } from './rules/write-quorum.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
@@ -123,8 +123,7 @@ async function distrustAbsentNodes(
   records: DrbdCibState,
 ): Promise<Result<DrbdCibState>> {
   const hasConnected = hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
-  const hasAllRecords = hasMajorityOfNodes(state) || (hasConnected && !isMajorityAbsent(state));
-  if (hasAllRecords) return { kind: 'ok', value: records };
+  if (hasAllRecords(measurePartition(state), hasConnected)) return { kind: 'ok', value: records };
 
   const ssconf = readSsconf(env.files);
   if (ssconf.kind !== 'ok') return failure(`${ssconf.file} is ${ssconf.kind}`);

@@ -48,7 +48,7 @@ export interface DrbdDiskStateOnNode {
    * When the node began to write without its DRBD peer, if it has not been able to record that in the CIB.
    */
   readonly unrecordedSinceMs?: number | undefined;
-  /** The same time, if the node has recorded it. Its CIB may have been another one than ours. */
+  /** When the node began to write without its DRBD peer, if it has recorded that, possibly in another CIB. */
   readonly recordedSinceMs?: number | undefined;
   /** The state from DRBD's on-disk metadata. Set only for an inactive copy that DRBD would not promote. */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;

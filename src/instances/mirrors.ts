@@ -1,7 +1,7 @@
 // Collects the input of the mirror rules from the nodes' answers and Ganeti's configuration.
 
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
-import { hasMajorityOfNodes, isMajorityAbsent } from '../drbd/rules/write-quorum.ts';
+import { measurePartition } from '../drbd/rules/write-quorum.ts';
 import type { InstancePlacementConfig } from '../ganeti/guest-config.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
 import { type InstanceQueryResults, listDrbdDisks } from './ask-nodes.ts';
@@ -23,8 +23,7 @@ export function determineMirrorState(
     secondary: secondaries[0] ?? '',
     answers,
     records,
-    hasMajority: cluster?.answer.kind === 'ok' && hasMajorityOfNodes(cluster.answer.value),
-    isMajorityAbsent: cluster?.answer.kind === 'ok' && isMajorityAbsent(cluster.answer.value),
+    ...(cluster?.answer.kind === 'ok' ? measurePartition(cluster.answer.value) : { hasMajority: false }),
   };
   const hasGuest = !guests.every(isMigrationLeftover);
   return summarizeMirror(facts, hasGuest);

@@ -13,7 +13,7 @@ import {
   permissionContextFromSnapshot,
 } from '../cluster/rules/snapshot.ts';
 import { excludeNodes } from '../cluster/rules/votes.ts';
-import { hasMajorityOfNodes, isMajorityAbsent } from '../drbd/rules/write-quorum.ts';
+import { measurePartition } from '../drbd/rules/write-quorum.ts';
 import { queryNewerDataRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
@@ -128,12 +128,7 @@ export async function describeUnusableDrbdCopies(
   const records = await queryNewerDataRecords(env);
   const answers = await inspectInactiveDrbdCopies(access, new Map(asked), records);
 
-  const known = {
-    answers,
-    records,
-    hasMajority: hasMajorityOfNodes(cluster.answer.value),
-    isMajorityAbsent: isMajorityAbsent(cluster.answer.value),
-  };
+  const known = { answers, records, ...measurePartition(cluster.answer.value) };
   const survivors = new Map(
     peers.flatMap((peer) => peer.drbdDisks.map(({ instance }) => [instance, peer.name] as const)),
   );

@@ -177,7 +177,7 @@ export function hasSealRecord({ siteHelper, comparisons, exempt }: DrbdCibState,
   return isSealed && siteHelper !== undefined && !exempt.includes(volume);
 }
 
-/** Whether the CIB may lack records of `node`, because it stems from a node that booted without a majority. */
+/** Whether the CIB may lack records of `node`, because it stems from a partition without a majority. */
 export function areRecordsIncomplete({ guards }: DrbdCibState, node: string): boolean {
   return guards.get(node) === 'incomplete';
 }

@@ -43,6 +43,32 @@ export function isMajorityAbsent({ nodes }: ClusterState): boolean {
   return clusterNodes.filter(hasCurrentCib).length * 2 < clusterNodes.length;
 }
 
+/** How many of the cluster's nodes this partition has. If neither field is true, it has exactly half. */
+export interface PartitionSize {
+  /** Whether more than half of the cluster's nodes are in this partition. */
+  readonly hasMajority: boolean;
+  /** Whether more than half of the cluster's nodes are outside this partition. */
+  readonly isMajorityAbsent?: boolean;
+}
+
+/** Returns how many of the cluster's nodes this partition has. */
+export function measurePartition(state: ClusterState): PartitionSize {
+  return { hasMajority: hasMajorityOfNodes(state), isMajorityAbsent: isMajorityAbsent(state) };
+}
+
+/**
+ * Whether this partition's CIB is sure to have all newer-data records. Either of these is enough:
+ * - The partition has a majority of the nodes.
+ * - It has half of them, and the node has been connected to a DRBD peer since it booted. The other half cannot
+ *   store a record before it has fenced this one.
+ *
+ * Otherwise the absent nodes may have stored records while the node was down or cut off.
+ * Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
+ */
+export function hasAllRecords(partition: PartitionSize, hasConnectedSinceBoot: boolean): boolean {
+  return partition.hasMajority || (!partition.isMajorityAbsent && hasConnectedSinceBoot);
+}
+
 /**
  * Whether the loss of any node would end the quorum, so that no failover could follow it.
  *

@@ -19,6 +19,7 @@ import {
   mustRecordUnreplicatedWrites,
   type NewerDataRecord,
 } from '../../drbd/rules/newer-data-records.ts';
+import { hasAllRecords, type PartitionSize } from '../../drbd/rules/write-quorum.ts';
 import { formatTime } from '../../env/format.ts';
 import type {
   DrbdDiskStateOnNode,
@@ -29,7 +30,7 @@ import type {
 } from '../facts.ts';
 
 /** All that is known about the mirror of one instance. */
-export interface MirrorFacts {
+export interface MirrorFacts extends PartitionSize {
   readonly primary: string;
   readonly secondary: string;
   /** The data volume of each of the instance's disks. */
@@ -40,13 +41,6 @@ export interface MirrorFacts {
   readonly answers: ReadonlyMap<string, NodeGuestsReport>;
   /** The CIB's records of which DRBD copies are ahead of their peers, or undefined if they cannot be read. */
   readonly records: DrbdCibState | undefined;
-  /**
-   * Whether this partition has more than half of the cluster's nodes. If not, its CIB may lack newer-data
-   * records that were stored while its nodes were down.
-   */
-  readonly hasMajority: boolean;
-  /** Whether more than half of the cluster's nodes are outside this partition. */
-  readonly isMajorityAbsent?: boolean;
 }
 
 /** The state of one DRBD copy, which is `unknown` if its node does not answer or the CIB cannot be read. */
@@ -128,7 +122,8 @@ function judgeWithoutPeerRecord(
 
   // The peer's own list of its records counts until it has restored them in this CIB.
   // Scenario: `a-returning-node-protects-its-writes-before-it-has-restored-its-records`.
-  const mayLackRecords = !hasAllRecords(facts, node) || areRecordsIncomplete(records, peerNode);
+  const mayLackRecords =
+    !hasAllRecords(facts, hasNodeConnected(facts, node)) || areRecordsIncomplete(records, peerNode);
   if (mayLackRecords && peer?.recordedSinceMs !== undefined) {
     return { kind: 'outdated', sinceMs: peer.recordedSinceMs };
   }
@@ -228,19 +223,11 @@ function mayLackUnsentWrites(end: DrbdDiskStateOnNode, isActive: boolean): boole
   return usesProtocolA && !wasStoppedCleanly;
 }
 
-/**
- * Whether this partition's CIB is sure to have all newer-data records. Either of these is enough:
- * - The partition has a majority of the nodes.
- * - It has half of them, and `node` has been connected to a DRBD peer since it booted. The other half cannot
- *   store a record before it has fenced this one.
- *
- * Otherwise the absent nodes may have stored records while `node` was down or cut off.
- * Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
- */
-function hasAllRecords({ hasMajority, isMajorityAbsent, answers }: MirrorFacts, node: string): boolean {
+/** Whether `node` has been connected to any DRBD peer since it booted. */
+function hasNodeConnected({ answers }: MirrorFacts, node: string): boolean {
   const answer = answers.get(node);
   const ends = answer?.kind === 'answered' ? [...answer.drbd.values()] : [];
-  return hasMajority || (!isMajorityAbsent && hasConnectedSinceBoot(ends.map((end) => end.history)));
+  return hasConnectedSinceBoot(ends.map((end) => end.history));
 }
 
 /**

@@ -7,6 +7,7 @@ import {
   hasMajorityOfNodes,
   isFailoverImpossible,
   isMajorityAbsent,
+  measurePartition,
 } from '../../../../src/drbd/rules/write-quorum.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/offline-node.ts';
@@ -147,4 +148,17 @@ describe('a failover after the loss of one more node', () => {
       );
     });
   }
+});
+
+it('the last of three nodes has no majority, and the absent nodes have one', () => {
+  const nodes = (['here', 'fenced', 'fenced'] as const).map((kind, id) => ({
+    ...goneNode(`n${id}`),
+    id: `${id}`,
+    attributes: {},
+    ...NODES[kind],
+  }));
+  assert.deepEqual(measurePartition({ ...clusterStateOf(), nodes }), {
+    hasMajority: false,
+    isMajorityAbsent: true,
+  });
 });
