@@ -17,7 +17,7 @@ import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import type { HostFaultLocation } from '../../state/host-faults.ts';
-import { filterVotersForNewMaster } from './no-voting.ts';
+import { canStoreName, filterVotersForNewMaster, findPossibleWinner } from './no-voting.ts';
 
 /**
  * How long a local fault must last before the master hands its role over, so that a briefly full disk does
@@ -51,7 +51,7 @@ export type MasterHandoverDecision =
   | { readonly kind: 'offer'; readonly to: readonly string[]; readonly waitsForJobs: boolean };
 
 type HandoverFacts = Pick<NodesSnapshot, 'cluster' | 'ssconf' | 'nowMs'> &
-  Partial<Pick<NodesSnapshot, 'ganeti'>>;
+  Partial<Pick<NodesSnapshot, 'ganeti' | 'peers'>>;
 
 /**
  * Decides whether the master offers its role to other nodes. The decision for a healthy master is `wait`.
@@ -163,7 +163,7 @@ export function explainBlockedMasterHandover(master: string, why: string): Probl
 }
 
 /**
- * Reports each node with an unwritable disk, and a faulty master that cannot hand its role over.
+ * Reports each node with an unwritable disk, and a master role that cannot move because of a host's fault.
  *
  * The faults are read from Pacemaker's node attributes, because a node with a full /run cannot write its own
  * problem files.
@@ -190,5 +190,32 @@ export function listHostFaultProblems(
     problems.push(explainBlockedMasterHandover(facts.ssconf.masterNode, `job ${runningJob.id} has to end`));
   }
 
-  return problems;
+  return decision.kind === 'stay' ? problems : [...problems, ...predictLostVote(facts, successors)];
+}
+
+/**
+ * Warns if the failover of the master would be refused, because nodes with an unwritable disk would keep
+ * voting for the dead master.
+ * Scenario: `a-full-disk-of-a-voter-ends-the-protection-on-the-master`.
+ */
+function predictLostVote(
+  { cluster, ssconf, peers }: HandoverFacts,
+  successors: MasterSuccessors | null,
+): readonly Problem[] {
+  const successor = successors?.able[0];
+  if (successor === undefined) return [];
+
+  const unwritable = [...findNodesWithState(cluster, 'member')].filter(
+    (node) => node !== ssconf.masterNode && !canStoreName(cluster, node),
+  );
+  const reports = unwritable.map((peer) => {
+    const report = peers?.peerAnswers.find((answer) => answer.peer === peer)?.report;
+    return { peer, master: report?.kind === 'answered' ? report.master : ssconf.masterNode };
+  });
+
+  const objection = findPossibleWinner(reports, { me: successor, ssconf });
+  if (objection === undefined) return [];
+
+  const text = `If the master fails, no other node can take its role, because ${objection.what}.`;
+  return [{ code: Reason.noSuccessor, text, remedy: objection.remedy }];
 }

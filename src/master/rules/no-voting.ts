@@ -136,7 +136,8 @@ function explainMissingVote(
   return outdated.includes(node) ? 'names an earlier master' : 'cannot store the name of a new master';
 }
 
-function canStoreName(cluster: ClusterSnapshot, node: string): boolean {
+/** Whether a node could store the name of a new master in its ssconf. */
+export function canStoreName(cluster: ClusterSnapshot, node: string): boolean {
   return findUnwritableDirectory(findNode(cluster, node).pacemaker) !== '/var/lib';
 }
 
@@ -240,10 +241,14 @@ export function finalizeNoVotingDecision(
 
   const { because, unwritable } = proposal;
   const reports = listNonVotersToQuery(proposal).map((peer) => toVoterReport(peer, poll));
+  const stuck = reports
+    .filter(({ peer }) => unwritable.includes(peer))
+    .map((report) => ({ peer: report.peer, master: masterNamedIn(report) }));
+
   const objection =
     findNewerVoter(proposal, poll, self) ??
     reports.map((report) => findVoterObjection(report, proposal, self)).find(Boolean) ??
-    findPossibleWinner(reports, proposal, self);
+    findPossibleWinner(stuck, self);
 
   if (objection !== undefined) {
     const { code, what, remedy } = objection;
@@ -396,14 +401,11 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
  * nodes with an unwritable /var/lib still name it as master.
  * Scenario: `a-full-disk-of-a-voter-ends-the-protection-on-the-master`.
  */
-function findPossibleWinner(
-  reports: readonly VoterReport[],
-  { unwritable }: NodesWithoutVote,
+export function findPossibleWinner(
+  stuck: readonly { readonly peer: string; readonly master: string | undefined }[],
   { me, ssconf }: OwnNodeIdentity,
 ): NoVotingObjection | undefined {
-  const stuck = reports.filter(({ peer }) => unwritable.includes(peer));
-
-  for (const [rival = me, group] of Map.groupBy(stuck, masterNamedIn)) {
+  for (const [rival = me, group] of Map.groupBy(stuck, ({ master }) => master)) {
     const voters = group.map(({ peer }) => peer).filter((peer) => peer !== rival);
     if (rival !== me && hasEnoughNodesForMasterVote(ssconf.nodeList.length, voters.length + 1)) {
       return {
