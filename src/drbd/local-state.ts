@@ -12,7 +12,12 @@ import {
   findNewerDataRecord,
   type NewerDataRecord,
 } from './rules/newer-data-records.ts';
-import type { NewerDataSinceMsByVolume, SealedVolumes, WriteGuardedVolumes } from './rules/node.ts';
+import {
+  findWriteGuardedVolumes,
+  type NewerDataSinceMsByVolume,
+  type SealedVolumes,
+  type WriteGuardedVolumes,
+} from './rules/node.ts';
 
 interface LocalDrbdState {
   /** The volumes that this node may write without its DRBD peer only after recording that in the CIB. */
@@ -82,19 +87,19 @@ export function readLocalDrbdState({ files }: Env): LocalDrbdState {
  * The result includes records that were lost when another node's CIB replaced ours. See
  * `distrustAbsentNodes`.
  *
- * @param currentScope The volumes that this node's write guard covers now.
+ * @param mayCibBeOlder Whether this CIB may predate the one in which the node has stored its records.
  */
 export function restorePendingNewerDataRecords(
   local: LocalDrbdState,
   records: DrbdCibState,
-  currentScope: WriteGuardedVolumes,
   me: string,
+  mayCibBeOlder: boolean,
 ): NewerDataSinceMsByVolume {
-  const hasLostGuard = local.duty.kind === 'all' && currentScope.kind === 'none';
+  const hasLostGuard = local.duty.kind === 'all' && findWriteGuardedVolumes(records, me).kind === 'none';
   // The CIB of a lone node can lose too, and its marks then disappear together with its records.
   // Scenario: `a-lone-node-restores-its-records-if-its-cib-loses`.
   const hasLostMark = local.incomplete.some((node) => !areRecordsIncomplete(records, node));
-  const mayBeReplaced = hasLostGuard || hasLostMark || areRecordsIncomplete(records, me);
+  const mayBeReplaced = mayCibBeOlder || hasLostGuard || hasLostMark || areRecordsIncomplete(records, me);
   const formerRecords = mayBeReplaced ? Object.entries(local.recorded) : [];
   const lostRecords = formerRecords.filter(
     ([volume]) => findNewerDataRecord(records, volume, me) === undefined,

@@ -7,6 +7,7 @@ import { PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { queryGanetiHaProperties } from '../pacemaker/cib.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
+import { readCibFingerprint } from '../pacemaker/membership.ts';
 import { listActivePauses, parsePause } from '../permissions/rules/overrides.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { type ConfiguredDrbdDevice, readDevicesFromProcDrbd, readSettingsFromFiles } from './devices.ts';
@@ -29,6 +30,7 @@ import {
   type NewerDataSinceMsByVolume,
   type WriteGuardedVolumes,
 } from './rules/node.ts';
+import { hasMajorityOfNodes } from './rules/write-quorum.ts';
 import {
   CIB_TIMEOUT_MS,
   type CibWriteQuorumResult,
@@ -93,13 +95,10 @@ export async function observeDrbd(
     ? parseDrbdCibState(cib.value)
     : { ...EMPTY_DRBD_CIB_STATE, ahead: listRecordsBlockingPromotion(me, devices, local.rivals) };
   const guardScope = hasCib ? findWriteGuardedVolumes(records, me) : local.duty;
-  const facts = {
-    me,
-    nowMs,
-    devices,
-    records,
-    unrecorded: hasCib ? restorePendingNewerDataRecords(local, records, guardScope, me) : local.unrecorded,
-  };
+  const unrecorded = hasCib
+    ? restorePendingNewerDataRecords(local, records, me, mayCibBeOlder(env, writeQuorum))
+    : local.unrecorded;
+  const facts = { me, nowMs, devices, records, unrecorded };
 
   return {
     kind: 'ok',
@@ -118,6 +117,16 @@ export async function observeDrbd(
         env.files.stat(PACEMAKER_STOPPING_FILE).kind === 'file',
     },
   };
+}
+
+/**
+ * Whether this node may have joined a partition whose CIB has never seen its records. A cluster member brings
+ * its own CIB along, but a Pacemaker Remote node has none.
+ * Scenario: `a-remote-node-restores-its-records-in-the-cib-of-a-minority`.
+ */
+function mayCibBeOlder(env: Env, writeQuorum: CibWriteQuorumResult): boolean {
+  const hasMajority = writeQuorum.kind === 'ok' && hasMajorityOfNodes(writeQuorum.value);
+  return !hasMajority && readCibFingerprint(env) === undefined;
 }
 
 function listDevicesWithDisk(
