@@ -187,6 +187,8 @@ export const FAULTS: readonly Fault[] = [
 
       const record = `cibadmin --query --xpath '//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
       // Suspend ganeti-maintd, which would restore the monitor before the check sees that it is lost.
+      // The monitor of the master role would replace the suspended daemon.
+      await runOn('h1', `pcs resource unmanage ganeti-master --monitor; ${WAIT_UNTIL_IDLE}`)(lab);
       await runOn('h1', `kill -STOP ${MAINTD_PID}`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=false; ${WAIT_UNTIL_IDLE}`)(lab);
@@ -194,7 +196,8 @@ export const FAULTS: readonly Fault[] = [
       const { stdout } = await lab.exec('h2', 'gnt-ha status', { check: false });
       assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
-    undo: `kill -CONT ${MAINTD_PID}; gnt-ha resume --yes; pcs resource cleanup; ${WAIT_UNTIL_IDLE}`,
+    undo: `kill -CONT ${MAINTD_PID}; pcs resource manage ganeti-master --monitor
+      gnt-ha resume --yes; pcs resource cleanup; ${WAIT_UNTIL_IDLE}`,
   },
   {
     id: 'constraints',

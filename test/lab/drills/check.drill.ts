@@ -35,8 +35,8 @@ for (const { id, status, title = 'its fault', inject, undo } of FAULTS) {
   test(`the line ${id} says ${status} for ${title}`, async () => {
     if (!fine.includes(id)) await waitForCheckStatus(lab, id, 'ok');
     fine = [];
-    await apply(inject);
     try {
+      await apply(inject);
       const { results } = await waitForCheckStatus(lab, id, status);
       fine = results.flatMap((result) => (result.status === 'ok' ? [result.id] : []));
       if (status === 'critical') assert.notEqual((await readStatus(lab)).health, 'ok');
