@@ -77,6 +77,11 @@ export class Lab {
     return isVagrant || (this.#readConfig()?.blockStorage ?? false);
   }
 
+  /** The lab's real shared storage, or undefined if its hosts share a plain folder. */
+  get storage(): LabConfig['storage'] {
+    return this.#readConfig()?.storage;
+  }
+
   #readConfig(): LabConfig | undefined {
     const file = join(this.paths.run, 'config.json');
     return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as LabConfig) : undefined;

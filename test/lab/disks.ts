@@ -2,13 +2,14 @@
 // its data.
 
 // Disks are read from the lab's own folder, so reading needs no host, and no host's cache can hide a lost
-// write.
+// write. Only an image on Ceph is read through a host.
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
 import { fullName, shortName } from './network.ts';
 import { readBytes } from './read-bytes.ts';
+import { readImage } from './storage/ceph/ceph.ts';
 import { listVolumes, readVolume } from './storage/volumes.ts';
 
 const FILES = '/srv/ganeti/file-storage';
@@ -41,8 +42,15 @@ interface ConfiguredDisk {
 interface Disk {
   readonly primary: string;
   /** The location of the data. For DRBD, this is the backing volume. */
-  readonly data: { readonly kind: 'file' | 'volume'; readonly name: string };
+  readonly data: { readonly kind: 'file' | 'volume' | 'image'; readonly name: string };
 }
+
+/** The kind of data of each disk template that does not use a file. */
+const DATA_KINDS: Readonly<Record<string, Disk['data']['kind']>> = {
+  plain: 'volume',
+  rbd: 'image',
+  ext: 'image',
+};
 
 /**
  * Writes a mark to the start of the instance's first disk, as if it had written data. A volume must be
@@ -125,7 +133,7 @@ function listDisks(lab: Lab): ReadonlyMap<string, Disk> {
     const { dev_type, logical_id } = disk.children[0] ?? disk;
     disks.set(shortName(instance.name), {
       primary: shortName(newest?.nodes[instance.primary_node]?.name ?? ''),
-      data: { kind: dev_type === 'plain' ? 'volume' : 'file', name: String(logical_id[1]) },
+      data: { kind: DATA_KINDS[dev_type] ?? 'file', name: String(logical_id[1]) },
     });
   }
   return disks;
@@ -133,6 +141,8 @@ function listDisks(lab: Lab): ReadonlyMap<string, Disk> {
 
 function readData(lab: Lab, host: string, { data }: Disk, length: number): Buffer | undefined {
   if (data.kind === 'volume') return readVolume(lab, host, data.name, length);
+  if (data.kind === 'image') return readImage(lab, data.name, length);
+
   const file = toLabPath(lab, host, data.name);
   return existsSync(file) ? readBytes(file, 0, length) : undefined;
 }

@@ -8,13 +8,15 @@ import { kernelArguments } from './guests/hypervisor.ts';
 import { queryLuxid } from './luxi.ts';
 import { fullName, guestAddresses, shortName } from './network.ts';
 
-/** The disk templates of the lab. plain and drbd need `blockStorage`. */
-type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd';
+/** The disk templates of the lab. plain and drbd need `blockStorage`, and rbd and ext need Ceph. */
+type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd' | 'rbd' | 'ext';
 
 export interface NewInstance {
   /** The instance name, without the domain. */
   readonly name: string;
   readonly template: LabTemplate;
+  /** Parameters of the disk besides its size, as `gnt-instance add --disk` takes them. */
+  readonly disk?: Readonly<Record<string, string>>;
   readonly host: string;
   /** The secondary node of a DRBD instance. */
   readonly secondary?: string;
@@ -67,7 +69,7 @@ function buildCreateRequest(wanted: NewInstance, hvparams: object): object {
     mode: 'create',
     instance_name: fullName(name),
     disk_template: template,
-    disks: template === 'diskless' ? [] : [{ size: diskMiB }],
+    disks: template === 'diskless' ? [] : [{ size: diskMiB, ...wanted.disk }],
     ...(template === 'file' || template === 'sharedfile' ? { file_driver: 'loop' } : {}),
     nics: [{}],
     pnode: fullName(host),

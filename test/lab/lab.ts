@@ -16,6 +16,7 @@ import {
   guestLayer,
   type Layer,
   packageLayer,
+  sharedStorageLayer,
   storageLayer,
 } from './layer/build.ts';
 import { withLock } from './lock.ts';
@@ -24,6 +25,7 @@ import { hostNames, MAX_HOSTS } from './network.ts';
 import { type LabPaths, labPaths, vagrantDir } from './paths.ts';
 import { provisionHosts } from './provision.ts';
 import { snapshotLayers } from './snapshot.ts';
+import { SHARED_STORAGES, type StorageName, startSharedStorage } from './storage/shared.ts';
 import { enableBlockStorage } from './storage/storage.ts';
 
 export { Lab } from './cluster.ts';
@@ -43,6 +45,8 @@ export interface LabOptions {
   readonly realGuests?: boolean;
   /** Whether the hosts have real LVM and DRBD (see storage/storage.ts). */
   readonly blockStorage?: boolean;
+  /** Real shared storage (see storage/shared.ts). It implies `realGuests` and `blockStorage`. */
+  readonly storage?: StorageName | undefined;
   /** Whether cron runs ganeti-watcher every five minutes, as in Debian's package. Default: true. */
   readonly watcher?: boolean;
   /** Additional Debian packages for each host. */
@@ -63,7 +67,8 @@ export function labAt(dir?: string): Lab {
 }
 
 /** Starts a lab, or boots the hosts that are off in a running lab. Returns when both clusters are formed. */
-export async function openLab(options: LabOptions): Promise<Lab> {
+export async function openLab(wanted: LabOptions): Promise<Lab> {
+  const options = wanted.storage === undefined ? wanted : { ...wanted, realGuests: true, blockStorage: true };
   if (isVagrant && options.realGuests) {
     throw new Error('only the lab in namespaces has guests that write records');
   }
@@ -133,6 +138,10 @@ async function bringUp(paths: LabPaths, options: LabOptions): Promise<Lab> {
     await startHolder(paths, { lower: (await packageLayer()).lower, tied });
   }
 
+  if (options.storage !== undefined && options.storage !== lab.storage) {
+    throw new Error(`the lab in ${paths.dir} was made without ${options.storage}: \`down\` first`);
+  }
+
   await Promise.all(hosts.map((host) => lab.boot(host)));
   report('hosts are on');
   if (options.watcher === false) {
@@ -153,6 +162,11 @@ async function bringUp(paths: LabPaths, options: LabOptions): Promise<Lab> {
   if (lab.hasRealGuests) await switchToKvm(lab);
   if (lab.hasBlockStorage) await enableBlockStorage(lab);
   report('Ganeti works on all hosts');
+
+  if (lab.storage !== undefined) {
+    await startSharedStorage(lab, lab.storage);
+    report(`${lab.storage} works on all hosts`);
+  }
   return lab;
 }
 
@@ -186,6 +200,7 @@ async function prepare(
     below,
     realGuests,
     blockStorage,
+    storage: disks.storage,
     services: options.services ?? true,
   };
   writeFileSync(file, JSON.stringify(config, null, 2));
@@ -212,10 +227,16 @@ async function layersBelow(
   ]);
   if (needsSnapshot) report('snapshot ready');
 
-  const { packages = [] } = options;
+  const shared = options.storage && SHARED_STORAGES[options.storage];
+  const packages = [...(shared?.packages ?? []), ...(options.packages ?? [])];
   const extra =
     packages.length === 0 ? undefined : await extraLayer(guests ? [guests, base] : [base], packages);
-  const upper = [extra, storage, guests].filter((layer) => layer !== undefined).flatMap(({ lower }) => lower);
+
+  // The storage layer replaces programs such as lvm, so it lies above the packages that may install them.
+  const layers = [storage, extra, guests].filter((layer) => layer !== undefined);
+  if (shared !== undefined) layers.unshift(await sharedStorageLayer([...layers, base], shared.image));
+
+  const upper = layers.flatMap(({ lower }) => lower);
   return Object.fromEntries(hosts.map((host) => [host, [...upper, ...(snapshot?.[host] ?? base.lower)]]));
 }
 

@@ -101,7 +101,7 @@ const FAILOVER = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0'];
 async function placeMirror(
   lab: Lab,
   master: string,
-  wanted: Required<Omit<NewGuest, 'tags'>>,
+  wanted: Required<Pick<NewGuest, 'name' | 'host' | 'secondary'>>,
 ): Promise<void> {
   const run = (words: readonly string[]) => lab.exec(master, [...words, wanted.name], { timeoutMs: 300_000 });
   const find = async () => (await listInstances(lab, master)).get(wanted.name);

@@ -12,7 +12,7 @@ import { builtPackage, packageLayer } from '../layer/build.ts';
 import { withLock } from '../lock.ts';
 import { cacheDir, hashFiles, labPaths, newHash, projectDir } from '../paths.ts';
 
-export interface ClusterKind extends Pick<LabOptions, 'realGuests' | 'blockStorage'> {
+export interface ClusterKind extends Pick<LabOptions, 'realGuests' | 'blockStorage' | 'storage'> {
   readonly hosts: number;
   /**
    * The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default:
@@ -36,7 +36,7 @@ function ownFolder(): string {
  */
 export async function openOwnLab(
   hosts: number,
-  options: Pick<LabOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher'> = {},
+  options: Pick<LabOptions, 'realGuests' | 'blockStorage' | 'storage' | 'packages' | 'watcher'> = {},
   snapshot?: string,
 ): Promise<Lab> {
   const dir = ownFolder();
@@ -69,7 +69,7 @@ export async function openOwnLab(
  */
 export async function openCluster(kind: ClusterKind): Promise<Lab> {
   const { hosts, snippet = 'pcs', ...options } = kind;
-  const isCommon = hosts === 3 && snippet !== 'crmsh' && !isVagrant;
+  const isCommon = hosts === 3 && snippet !== 'crmsh' && kind.storage === undefined && !isVagrant;
   if (!isCommon || process.env.DRILL_SNAPSHOTS !== '1') {
     return await prepareOrClose(await openOwnLab(hosts, options), (lab) => configure(lab, snippet));
   }

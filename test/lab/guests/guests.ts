@@ -3,6 +3,7 @@
 import type { Lab } from '../cluster.ts';
 import { askHolder } from '../holder/client.ts';
 import { addInstances, masterOf, type NewInstance } from '../instances.ts';
+import { type CephAccess, hasCeph } from '../storage/ceph/ceph.ts';
 import { NotYet } from '../wait.ts';
 import { listenToGuests } from './client.ts';
 import { qemuStates } from './qemu.ts';
@@ -16,7 +17,10 @@ export {
   type Verdict,
 } from './verdict.ts';
 
-export type NewGuest = Pick<NewInstance, 'name' | 'host' | 'secondary' | 'tags'>;
+export interface NewGuest extends Pick<NewInstance, 'name' | 'host' | 'secondary' | 'tags'> {
+  /** The way in which a guest on Ceph reaches its image. Default: kernelspace. */
+  readonly access?: CephAccess;
+}
 
 /**
  * Creates and starts all guests at the same time. Returns when each is heard. A guest with a `secondary` is
@@ -27,12 +31,20 @@ export async function addGuests(lab: Lab, guests: readonly NewGuest[]): Promise<
   try {
     await addInstances(
       lab,
-      guests.map((guest) => ({ ...guest, template: guest.secondary === undefined ? 'sharedfile' : 'drbd' })),
+      guests.map((guest) => ({ ...guest, ...chooseDisk(lab, guest) })),
     );
     await Promise.all(guests.map(({ name, host }) => client.waitUntilHeard(name, { on: host })));
   } finally {
     client.close();
   }
+}
+
+function chooseDisk(lab: Lab, guest: NewGuest): Pick<NewInstance, 'template' | 'disk'> {
+  const { secondary, access = 'kernelspace' } = guest;
+  if (secondary !== undefined) return { template: 'drbd' };
+  if (!hasCeph(lab)) return { template: 'sharedfile' };
+  if (access === 'ext') return { template: 'ext', disk: { provider: 'librbd', access: 'userspace' } };
+  return { template: 'rbd', disk: { access } };
 }
 
 /**

@@ -1,5 +1,7 @@
 // Messages between the lab's commands and its holder, one JSON object per line on a unix socket.
 
+import type { StorageName } from '../storage/shared.ts';
+
 export interface BmcState {
   /** Whether the BMCs refuse power actions. `status` still works. */
   readonly fail: boolean;
@@ -52,4 +54,6 @@ export interface LabConfig {
   readonly realGuests?: boolean;
   /** Whether each host has a storage kernel with LVM and DRBD. */
   readonly blockStorage?: boolean;
+  /** The real shared storage of the hosts, if they have one. */
+  readonly storage?: StorageName | undefined;
 }
