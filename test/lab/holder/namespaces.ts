@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { plainEnvironment, runCommand } from '../command.ts';
 import { bmcAddress, guestNetwork, hostNumber } from '../network.ts';
 import { baseRoot, type LabPaths, labSourceDir, mountPoint, overlayPath, projectDir } from '../paths.ts';
+import { NFS_SERVER_ADDRESS, startNfsServer } from '../storage/nfs/nfs.ts';
 import { removeCgroup } from './cgroups.ts';
 import type { Link } from './messages.ts';
 import { HostBackend } from './power.ts';
@@ -51,7 +52,7 @@ export class Namespaces extends HostBackend {
     this.#cgroup = cgroup;
   }
 
-  /** Creates the switches: bridges without uplink in the holder's network namespace. */
+  /** Creates the switches, which are bridges without uplink, and starts the file server of a lab with NFS. */
   async prepare(): Promise<void> {
     const settings = ['type', 'bridge', 'stp_state', '0', 'forward_delay', '0', 'mcast_snooping', '0'];
     await ip(['link', 'set', 'lo', 'up']);
@@ -70,6 +71,13 @@ export class Namespaces extends HostBackend {
     }
 
     await runCommand(['mount', '--bind', this.paths.bmc, join(TOOLS_DIR, 'mnt')]);
+
+    const { storage, layers } = this.config();
+    if (storage === 'nfs3' || storage === 'nfs4') {
+      await ip(['address', 'add', `${NFS_SERVER_ADDRESS}/24`, 'dev', 'br3']);
+      await ip(['link', 'set', 'br3', 'gso_max_segs', '1']);
+      startNfsServer(this.paths, layers.h1 ?? []);
+    }
   }
 
   isOn(host: string): boolean {

@@ -2,6 +2,7 @@
 
 import type { Lab } from '../cluster.ts';
 import { CEPH_SOFTWARE, startCeph } from './ceph/ceph.ts';
+import { mountNfs, NFS_SOFTWARE } from './nfs/nfs.ts';
 
 interface SharedStorage {
   /** The Debian packages that each host needs. */
@@ -12,11 +13,13 @@ interface SharedStorage {
   readonly start: (lab: Lab) => Promise<void>;
 }
 
-export type StorageName = 'ceph' | 'ceph-on-h1';
+export type StorageName = 'ceph' | 'ceph-on-h1' | 'nfs3' | 'nfs4';
 
 export const SHARED_STORAGES: Readonly<Record<StorageName, SharedStorage>> = {
   ceph: { ...CEPH_SOFTWARE, start: (lab) => startCeph(lab, lab.hosts) },
   'ceph-on-h1': { ...CEPH_SOFTWARE, start: (lab) => startCeph(lab, ['h1']) },
+  nfs3: { ...NFS_SOFTWARE, start: (lab) => mountNfs(lab, '3') },
+  nfs4: { ...NFS_SOFTWARE, start: (lab) => mountNfs(lab, '4.2') },
 };
 
 /** Returns the value of `--storage`. Throws if the lab has no such storage. */
