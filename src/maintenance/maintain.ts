@@ -7,7 +7,9 @@ import { formatProblem } from '../problems/problem.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
+import { askCephAboutNode, CephWait } from './ceph.ts';
 import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
+import { CEPH_STEADY_MS } from './rules/ceph.ts';
 import type { InstanceMove, MaintenanceFacts, MoveResult } from './rules/facts.ts';
 import { listMigrationRequests } from './rules/moves.ts';
 import { predictMaintenanceSteps, predictNodeEvacuation } from './rules/predict.ts';
@@ -34,7 +36,9 @@ const DECIDE = { on: decideEnterMaintenance, off: decideLeaveMaintenance };
  */
 export function runMaintenance(session: NodeMaintenanceSession, wanted: Direction): Promise<Attempt> {
   const settled = new Map<string, MoveResult>();
-  return repeatUntilDone(session, () => runMaintenanceStep({ ...session, wanted, settled }));
+  const cephWaits =
+    wanted === 'on' ? { beforeDrain: new CephWait(), afterDrain: new CephWait(CEPH_STEADY_MS) } : undefined;
+  return repeatUntilDone(session, () => runMaintenanceStep({ ...session, wanted, settled, cephWaits }));
 }
 
 /** A request to begin or end the maintenance of one node. */
@@ -42,6 +46,11 @@ interface MaintenanceRequest extends NodeMaintenanceSession {
   readonly wanted: Direction;
   /** The result of each instance's move so far, by instance name. */
   readonly settled: Map<string, MoveResult>;
+  /**
+   * The waits for Ceph's approval. A node that is already shutting down has none, because systemd stops its
+   * Ceph daemons regardless.
+   */
+  readonly cephWaits?: { readonly beforeDrain: CephWait; readonly afterDrain: CephWait } | undefined;
 }
 
 /** Observes the node, and takes the next step of its maintenance. */
@@ -64,8 +73,35 @@ export function runMaintenanceStep(
       if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);
     }
 
-    return options.dryRun ? showSteps(request, facts) : await takeStep(call, request, facts, step);
+    if (options.dryRun) return await showSteps(request, facts);
+
+    const approval = await pollCeph(request, facts, step);
+    return approval.kind === 'done' ? await takeStep(call, request, facts, step) : approval;
   });
+}
+
+/**
+ * Asks Ceph before the first step, and again before the node is declared empty, which may be hours later.
+ * Scenario: `a-rolling-maintenance-waits-until-ceph-has-recovered`.
+ */
+async function pollCeph(
+  request: MaintenanceRequest,
+  facts: MaintenanceFacts,
+  step: MaintenanceStep,
+): Promise<MaintenanceProgress> {
+  const { node, cephWaits } = request;
+  const isEmpty = step.kind === 'done' && step.left.length === 0;
+  const isDue = isEmpty || isFirstStep(step, facts);
+  if (cephWaits === undefined || !isDue) return DONE;
+
+  const wait = isEmpty ? cephWaits.afterDrain : cephWaits.beforeDrain;
+  const progress = await wait.poll(request);
+  if (progress.kind !== 'failed') return progress;
+
+  const state = isEmpty
+    ? `${node} stays in maintenance, but do not switch it off`
+    : `The maintenance of ${node} has not begun`;
+  return failure(`${state}. ${progress.message}`);
 }
 
 /** Observes the node, and asks hail for target nodes if instances are about to leave. Throws LuxiError. */
@@ -212,12 +248,20 @@ function describeSuccess(
 }
 
 /** Prints all steps, as if each of them succeeded. */
-function showSteps({ io, wanted }: MaintenanceRequest, facts: MaintenanceFacts): Attempt {
+async function showSteps(request: MaintenanceRequest, facts: MaintenanceFacts): Promise<Attempt> {
+  const { io, node, wanted } = request;
   const { lines, last } = predictMaintenanceSteps(facts, DECIDE[wanted]);
-  const output = ['Dry run: nothing was changed. The steps would be:', ...lines];
+  const mayGoDown = wanted === 'on' && last.kind !== 'refuse';
+  const ceph = mayGoDown ? await askCephAboutNode(request) : undefined;
+
+  const output = ['Dry run: nothing was changed. The steps would be:'];
+  if (ceph?.kind === 'go') output.push(`${node}: ${ceph.text}`);
+  if (ceph?.kind === 'wait') output.push(`waiting: ${ceph.text}`);
+  output.push(...lines);
   if (last.kind === 'wait') output.push(`waiting: ${last.text}`);
   io.print(`${output.join('\n')}\n`);
 
+  if (ceph?.kind === 'refuse') return failure(`impossible: ${ceph.text}`);
   if (last.kind === 'refuse') return failure(`impossible: ${last.text}`);
   if (last.kind === 'done' && last.left.length > 0) return failure(`left behind: ${last.left.join('; ')}`);
   return DONE;

@@ -11,6 +11,7 @@ import { observeStatus } from '../health/observe.ts';
 import { runRollingMaintenanceCommand } from '../permissions/nodes.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
+import { CephWait, findCephObstacle } from './ceph.ts';
 import { checkNodeCanBeEmptied, runMaintenance } from './maintain.ts';
 import {
   chooseNextNode,
@@ -102,9 +103,9 @@ async function loadProgress(session: MaintenanceSession, run: string): Promise<R
 }
 
 /**
- * Waits for a healthy cluster, and checks that these nodes can be emptied and have the administrator's
- * command installed. Without this advance check, a problem with the last node would show only after all
- * others were rebooted.
+ * Waits for a healthy cluster, and checks that these nodes can be emptied, have the administrator's command
+ * installed, and can be spared by Ceph. Without this advance check, a problem with the last node would show
+ * only after all others were rebooted.
  * Scenario: `a-rolling-maintenance-checks-all-nodes-before-the-first`.
  */
 async function checkBeforeTurn(
@@ -122,7 +123,14 @@ async function checkBeforeTurn(
     if (obstacle !== undefined) obstacles.push(obstacle);
   }
 
-  return obstacles.length === 0 ? DONE : failure(`Nothing was done.\n${obstacles.join('\n')}`);
+  if (obstacles.length > 0) return failure(`Nothing was done.\n${obstacles.join('\n')}`);
+
+  for (const { name } of nodes) {
+    const wait = new CephWait();
+    const approved = await repeatUntilDone(turn, () => wait.poll({ ...turn, node: name }));
+    if (approved.kind === 'failed') return failure(`Nothing was done. ${approved.message}`);
+  }
+  return DONE;
 }
 
 /** Returns why the command could not be started on the node. */
@@ -223,6 +231,14 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
   if (bootBefore === undefined) return stop('the master cannot reach it by ssh');
   const remembered = await rememberBoot(turn, bootBefore);
   if (remembered.kind === 'failed') return stop(remembered.message);
+
+  // Ceph has approved already, but the job for the tag may have waited in Ganeti's queue since.
+  const obstacle = await findCephObstacle(turn);
+  if (obstacle !== undefined) {
+    return failure(
+      `${node} stays in maintenance, and has not run the command. To continue, run the same command again. ${obstacle}`,
+    );
+  }
 
   io.print(`${node}: runs ${words.join(' ')}\n`);
   const outcome = await runRollingMaintenanceCommand(

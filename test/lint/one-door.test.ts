@@ -58,7 +58,7 @@ describe('outside src/permissions and the changes folders', () => {
       `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
       drbd/migration drbd/seal fencing/power-status fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
       pacemaker/failure-detection pacemaker/fencing pacemaker/cancelled-monitors pacemaker/membership pacemaker/quorum
-      pacemaker/scheduler maintenance/shutdown placement/observe setup/observe shunning/program`,
+      pacemaker/scheduler maintenance/shutdown placement/observe setup/observe shunning/program check/ceph-daemons`,
       // They pass on what their callers give them, or have a `run` of their own.
       'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
       // They start our own programs, reload our unit files, or deliver our messages.
@@ -90,7 +90,7 @@ describe('outside src/permissions and the changes folders', () => {
       'ganeti/guests-hook ganeti/hooks ganeti/luxi ganeti/noded ganeti/qmp ocf/deadline',
       // They only ask questions.
       `check/ask-nodes cluster/delay-fencing cluster/peers ganeti/node-requirements ganeti/probes health/ask-nodes
-      incidents/ask-nodes instances/ask-nodes repair/hung-nodes report/fencing-reason`,
+      incidents/ask-nodes instances/ask-nodes maintenance/ceph repair/hung-nodes report/fencing-reason`,
       // They exchange our own records.
       'incidents/report-store report/logbook shunning/lists',
     );

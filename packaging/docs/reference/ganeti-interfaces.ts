@@ -45,7 +45,7 @@ const LUXI = {
 };
 
 const REQUEST_HOOKS = {
-  'maintd-check': 'Run the local part of `gnt-ha check`.',
+  'maintd-check': 'Run the local part of `gnt-ha check`, and ask Ceph before planned work.',
   'maintd-diagnose': 'Run the diagnose scripts.',
   'maintd-fenced': 'Read why a node was fenced from the Pacemaker log.',
   'maintd-guests': 'Inspect and control the guests on the node.',

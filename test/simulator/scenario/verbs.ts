@@ -6,6 +6,7 @@ import { RAPI_BOUND_FILE } from '../ganeti/daemons.ts';
 import { BROKEN_MAINTD_FILE } from '../ganeti/ganeti.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
 import type { SimHost } from '../world/world.ts';
+import { cephDaemonVerbs } from './ceph-daemons.ts';
 import {
   checkName,
   forEachHost,
@@ -446,6 +447,7 @@ export const VERBS: Verbs = {
   ...instanceVerbs,
   ...faultVerbs,
   ...receiverVerbs,
+  ...cephDaemonVerbs,
   when,
   'skip-idle-time': {
     usage: 'DURATION',
