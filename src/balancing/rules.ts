@@ -3,7 +3,7 @@
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { formatTime } from '../env/format.ts';
 import { MAINTD_REASON_TRAIL_TEXT } from '../ganeti/job-preconditions.ts';
-import { isInstanceObservedHealthy } from '../instances/rules/health.ts';
+import { isInstanceObservedHealthy, toInstanceStateForDisplay } from '../instances/rules/health.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairFacts, RepairInstance, RepairNode, RepairPlan } from '../repair/facts.ts';
 import { getStorageKind, indexOnlineNodesByNodeGroup } from '../repair/rules/diagnose.ts';
@@ -113,9 +113,9 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
   }
 
   // Wait while any instance is unhealthy. hbal knows only Ganeti's configuration, so it would migrate an
-  // instance whose last migration is half done.
+  // instance whose last migration is half done. A migration would also reset the count of failed disk requests.
   const unhealthy = facts.instances.find(
-    ({ observed }) => !isInstanceObservedHealthy(observed.state.kind, observed.mirror),
+    ({ observed: { state, mirror } }) => !isInstanceObservedHealthy(toInstanceStateForDisplay(state), mirror),
   );
   if (unhealthy !== undefined) return `the nodes do not report ${unhealthy.name} as healthy`;
 

@@ -77,6 +77,7 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
   const shown = toInstanceStateForDisplay(state);
   if (shown === 'running' || shown === 'paused') return `${name} is ${shown} on ${primary}`;
   if (shown === 'stopped') return `${name} is stopped, because an administrator has shut it down in Ganeti`;
+  if (shown === 'io-failing') return `${name} cannot use its disks properly`;
   if (shown === 'busy') return `${name} is ${isGuestAbsent(state) ? 'not running at the moment' : 'busy'}`;
   if (shown === 'down') return `${name} is down; it should be running on ${primary}`;
   if (shown === 'unknown') return `It is unknown whether ${name} is running on ${primary}`;
@@ -125,7 +126,13 @@ function findCauses(
 ): readonly Problem[] {
   if (health.problems.some(({ code }) => code === Reason.notSetUp)) return health.problems;
 
-  const listed = health.problems.filter(({ instances }) => instances?.includes(instance.name));
+  // The nodes' present answer about the disk requests replaces the older one in the cluster's health.
+  const { diskProblem } = instance.observed;
+  const others = health.problems
+    .filter(({ instances }) => instances?.includes(instance.name))
+    .filter(({ code }) => code !== Reason.diskRequestsFail && code !== diskProblem?.code);
+  const listed = diskProblem === undefined ? others : [diskProblem, ...others];
+
   if (
     instancePlan === undefined ||
     repairs === undefined ||

@@ -6,6 +6,7 @@ import type { Env } from '../env/env.ts';
 import { PollNodeProblemsTask } from '../health/ask-nodes.ts';
 import type { StatusCache } from '../health/observe.ts';
 import { NodeFaultPollingTask } from '../incidents/ask-nodes.ts';
+import { QemuPollTask } from '../instances/qemu-task.ts';
 import { SealMirrorsTask } from '../instances/seal-task.ts';
 import { InstancePollTask } from '../instances/task.ts';
 import { NodeShutdownTask } from '../maintenance/shutdown-task.ts';
@@ -63,6 +64,7 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
     new ShunListSyncTask(env),
     new NodeShutdownTask(env),
     instances,
+    new QemuPollTask(env),
     new SealMirrorsTask(env),
     new PollNodeProblemsTask(env),
     new PeriodicCheckTask(env, sharedStatus, isRecovering),

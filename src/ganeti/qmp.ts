@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 import { readFileOrEmpty } from '../env/process.ts';
+import { DISK_REQUEST_COUNT_SCHEMA, type DiskRequestCount, parseBlockStats } from './block-stats.ts';
 import { parseAs, parseJson } from './json.ts';
 
 /** The runtime directory of Ganeti's KVM hypervisor (lib/hypervisor/hv_kvm, _ROOT_DIR). */
@@ -21,6 +22,8 @@ export const QEMU_STATE_SCHEMA = v.object({
   hasRuntime: v.boolean(),
   /** The process ID from the pid file. A changed ID means that the guest was restarted. */
   pid: v.optional(v.number()),
+  /** The disk requests that have failed and not succeeded again, or null if QEMU gave no block statistics. */
+  diskFailures: v.optional(v.nullable(v.array(DISK_REQUEST_COUNT_SCHEMA))),
 });
 
 export type QemuState = v.InferOutput<typeof QEMU_STATE_SCHEMA>;
@@ -33,9 +36,9 @@ const QMP_TIMEOUT_MS = 3_000;
 
 /**
  * The size limit for QEMU's answers. A limit is needed, because a guest that has compromised its QEMU can
- * write anything to the socket.
+ * write anything to the socket. It leaves room for the event that QEMU sends for each failed disk request.
  */
-const MAX_QMP_LENGTH = 100_000;
+const MAX_QMP_LENGTH = 500_000;
 
 const WORD = v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/));
 
@@ -57,18 +60,43 @@ export function readQemuPid(env: Env, name: string): number | undefined {
  * seconds.
  */
 export async function queryQemuState(env: Env, name: string): Promise<QemuState | undefined> {
+  const answer = await queryQemu(env, name, []);
+  return answer?.state;
+}
+
+/** The state of a QEMU with the counts of its disk requests, which are undefined if QEMU did not give them. */
+export interface QemuStateAndCounts {
+  readonly state: QemuState;
+  readonly counts: readonly DiskRequestCount[] | undefined;
+}
+
+/** Returns the state and the block statistics of an instance's QEMU, or undefined if it gives no state. */
+export async function queryQemuStateAndCounts(
+  env: Env,
+  name: string,
+): Promise<QemuStateAndCounts | undefined> {
+  const answer = await queryQemu(env, name, ['query-blockstats']);
+  return answer && { state: answer.state, counts: parseBlockStats(answer.furtherReturns[0]) };
+}
+
+/** Asks a QEMU for its state, and then runs further commands, whose failure does not affect the state. */
+async function queryQemu(
+  env: Env,
+  name: string,
+  furtherCommands: readonly string[],
+): Promise<{ state: QemuState; furtherReturns: readonly unknown[] } | undefined> {
   const pid = readQemuPid(env, name);
   // Do not query a QEMU that is suspended by a signal. It cannot answer, and waiting for the timeout would
   // delay every poll of the guests, and with it the recovery of guests on any node.
   const isSuspended = /\) [Tt] [^)]*$/.test(readFileOrEmpty(env, `/proc/${pid ?? 0}/stat`));
   if (isSuspended) return undefined;
 
-  const returns = await runQmpCommands(env, name, ['query-migrate', 'query-status']);
+  const returns = await runQmpCommands(env, name, ['query-migrate', 'query-status', ...furtherCommands]);
   const parsed = v.safeParse(RETURNS, returns);
   if (!parsed.success) return undefined;
 
   const [{ status: migration, 'total-time': transferMs }, { status }] = parsed.output;
-  return {
+  const state = {
     name,
     status,
     ...(pid !== undefined && { pid }),
@@ -76,10 +104,11 @@ export async function queryQemuState(env: Env, name: string): Promise<QemuState 
     ...(transferMs !== undefined && { transferMs }),
     hasRuntime: env.files.stat(`${KVM_DIR}/conf/${name}.runtime`).kind === 'file',
   };
+  return { state, furtherReturns: returns.slice(parsed.output.length) };
 }
 
 /** The schema of a QMP line that carries a command's result, as opposed to the greeting or an event. */
-const RETURN_LINE = v.object({ return: v.record(v.string(), v.unknown()) });
+const RETURN_LINE = v.object({ return: v.union([v.array(v.unknown()), v.record(v.string(), v.unknown())]) });
 
 /**
  * Runs QMP commands on an instance's QEMU, and returns their results. Results are missing if a command fails

@@ -2,6 +2,8 @@
 
 import type { ConnectionHistory } from '../drbd/rules/connection-history.ts';
 import type { Device } from '../drbd/rules/device.ts';
+import type { DiskRequestCount } from '../ganeti/block-stats.ts';
+import type { Problem } from '../problems/problem.ts';
 
 /** What the process of an instance does on one node. */
 export type GuestProcessState =
@@ -37,6 +39,8 @@ export interface Guest {
   readonly isUnlisted?: true;
   /** Whether both ends of one of the guest's DRBD disks are primary, which only a migration causes. */
   readonly hasTwoPrimaries?: boolean | undefined;
+  /** The disk requests that have failed and not succeeded again, or null if QEMU gave no block statistics. */
+  readonly diskFailures?: readonly DiskRequestCount[] | null;
 }
 
 /** What one node reports about its side of a DRBD disk. */
@@ -102,7 +106,12 @@ export interface MigrationCleanupPlan {
  */
 export type InstanceState =
   /** The guest runs on its primary node, and only there. */
-  | { readonly kind: 'running'; readonly hasRuntime: boolean }
+  | {
+      readonly kind: 'running';
+      readonly hasRuntime: boolean;
+      /** The guest's failing disk requests, if it has any. They are reported, but cause no repair. */
+      readonly diskFailures?: readonly DiskRequestCount[];
+    }
   /** The guest should not run, and does not. */
   | { readonly kind: 'stopped' }
   /**
@@ -192,4 +201,6 @@ export interface ObservedInstance extends ObservedMirror {
    * failed migration. A failover would have to wait for that node.
    */
   readonly mayRunOnSilentNode?: true;
+  /** The problem to report if the guest's disk requests fail or cannot be counted, even during a migration. */
+  readonly diskProblem?: Problem;
 }

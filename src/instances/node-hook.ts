@@ -11,9 +11,10 @@ import {
   type GuestsHookRequest,
 } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
-import { KVM_DIR, queryQemuState } from '../ganeti/qmp.ts';
+import { KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { actionsOrderedByMaster } from '../permissions/orders.ts';
+import { queryGuestsWithDiskFailures } from './disk-failures.ts';
 
 /** Carries out the request in the hook's environment. An unknown request is ignored and returns undefined. */
 export async function handleGuestsHookRequest(
@@ -65,11 +66,11 @@ export async function reportLocalGuestProcesses(env: Env): Promise<GuestsHookAns
   const namesWith = (ending: string): string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
 
-  const guests = await Promise.all(namesWith('.qmp').map((name) => queryQemuState(env, name)));
+  const guests = await queryGuestsWithDiskFailures(env, namesWith('.qmp'));
   const poweredOff = listPoweredOff(env);
 
   return {
-    guests: guests.filter((guest) => guest !== undefined),
+    guests,
     userDown: namesWith('.shutdown'),
     poweredOff,
     // Use QEMU's command line in the runtime file, because `reboot_behavior` may have changed since the

@@ -63,7 +63,7 @@ export function findObstacleToOwnFencing(
   const { instances, nodes } = config.value;
   const protectedInstances = readProtectedInstances(env);
   const running = instanceList?.instances
-    .filter(({ state }) => state === 'running')
+    .filter(({ state }) => state === 'running' || state === 'io-failing')
     .map(({ instance }) => instance);
   const stranded = instances()
     .filter((instance) => nodes.get(instance.primary_node)?.name === ssconf.masterNode)

@@ -12,6 +12,7 @@ const STATE_TONES: Readonly<Record<InstanceHealth['state'], StatusColour>> = {
   unknown: 'critical',
   down: 'critical',
   paused: 'critical',
+  'io-failing': 'critical',
   busy: 'busy',
   'user-down': 'idle',
   stopped: 'idle',

@@ -124,6 +124,7 @@ export const Reason = {
   runtimeFileMissing: 'GNH436',
   instanceKeepsCrashing: 'GNH437',
   ioSuspended: 'GNH438',
+  diskRequestsFail: 'GNH439',
   commonFault: 'GNH450',
   masterFault: 'GNH451',
   storageLost: 'GNH452',

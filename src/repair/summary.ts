@@ -74,6 +74,7 @@ const CODES_BY_URGENCY = [
   Reason.repairNotSubmitted,
   Reason.repairFailed,
   Reason.otherCopyUnusable,
+  Reason.diskRequestsFail,
   Reason.migrationInterrupted,
   Reason.repairNodeMayBeUp,
   Reason.lastGoodCopy,
@@ -118,6 +119,7 @@ function collectReasons(
     ...failures.map(describeFailedSubmission),
     ...ofInstances.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs)),
     ...plan.warnings.slice(0, MAX_WARNINGS),
+    ...facts.instances.map(({ observed }) => observed.diskProblem).filter((problem) => problem !== undefined),
     ...facts.instances.filter(isRuntimeFileMissing).map(describeMissingRuntime),
   ]);
   const byCode = Map.groupBy(problems, ({ code }) => code);

@@ -61,6 +61,10 @@ const HIT_INSTANCE = v.object({
   runningMs: MAYBE_TIME,
   /** The node on which the instance started, if that happened only after the automatic recovery had ended. */
   lateOn: v.optional(v.string()),
+  /** When the instance was first seen running on `lateOn`. */
+  lateMs: v.optional(TIME),
+  /** Whether a start of the guest did not count as its recovery, because its disk requests failed. */
+  hadDiskFailures: v.optional(v.literal(true)),
   /** Whether the guest had no outage, because a migration had moved it to `to` before its node failed. */
   hasKeptRunning: v.optional(v.literal(true)),
   /**

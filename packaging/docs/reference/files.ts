@@ -140,6 +140,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.INSTANCE_LIST_FILE,
       paths.RUNNING_GUESTS_FILE,
       paths.GUESTS_LAST_SEEN_FILE,
+      paths.DISK_FAILURES_FILE,
       paths.INSTANCES_NEEDING_START_CHECK_FILE,
       paths.LAST_MIGRATION_TIMES_DIR,
     ],

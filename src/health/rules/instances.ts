@@ -1,8 +1,11 @@
 // Determines the health of each instance: its state, and whether it would be restarted if its node failed.
 // The state comes from the maintenance daemon, and the prediction from `gnt-ha check`.
 
-import type { InstanceState } from '../../instances/facts.ts';
-import { isGuestAbsent, toInstanceStateForDisplay } from '../../instances/rules/health.ts';
+import {
+  type DisplayedInstanceState,
+  isGuestAbsent,
+  toInstanceStateForDisplay,
+} from '../../instances/rules/health.ts';
 import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import type { Severity } from '../../problems/meanings/meaning.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -48,7 +51,7 @@ export interface InstanceHealth {
   readonly instance: string;
   /** The primary node of the instance. */
   readonly node: string;
-  readonly state: InstanceState['kind'];
+  readonly state: DisplayedInstanceState;
   /** Whether the instance should run, but no node reports it as running. */
   readonly isAbsent: boolean;
   readonly protection: FailoverProtectionStatus;
@@ -100,11 +103,11 @@ export interface LastClusterCheckResult {
 }
 
 /**
- * Whether an instance is down, paused or in an unknown state. Returns false while a Ganeti job is working on
- * it.
+ * Whether an instance is down, paused, unable to use its disks, or in an unknown state. Returns false for the
+ * state `busy`, in which a Ganeti job is working on it.
  */
 export function isInstanceUnavailable({ state }: Pick<InstanceHealth, 'state'>): boolean {
-  return state === 'down' || state === 'paused' || state === 'unknown';
+  return state === 'down' || state === 'paused' || state === 'io-failing' || state === 'unknown';
 }
 
 /**

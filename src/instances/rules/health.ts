@@ -1,6 +1,10 @@
 // Classifies the state of an instance as healthy or not, and describes it for the administrator.
 
 import type { InstanceState, ObservedInstance } from '../facts.ts';
+import { describeDiskFailures } from './disk-failures.ts';
+
+/** The state of an instance as it is shown. An `io-failing` guest runs, but its disk requests fail. */
+export type DisplayedInstanceState = InstanceState['kind'] | 'io-failing';
 
 /** All instance states in display order, the worst first. */
 export const INSTANCE_STATES = [
@@ -9,18 +13,20 @@ export const INSTANCE_STATES = [
   'unknown',
   'down',
   'paused',
+  'io-failing',
   'busy',
   'user-down',
   'stopped',
   'running',
-] as const satisfies readonly InstanceState['kind'][];
+] as const satisfies readonly DisplayedInstanceState[];
 
 /**
  * Returns the instance state to show in the status and the metrics.
  *
  * If the primary node seems to be off, `unknown` is shown as `down`. Repairs still wait for the fencing.
  */
-export function toInstanceStateForDisplay(state: InstanceState): InstanceState['kind'] {
+export function toInstanceStateForDisplay(state: InstanceState): DisplayedInstanceState {
+  if (state.kind === 'running' && state.diskFailures !== undefined) return 'io-failing';
   return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;
 }
 
@@ -47,7 +53,7 @@ export function isStopped({ kind }: InstanceState): boolean {
 export function describeInstanceState(state: InstanceState): string {
   switch (state.kind) {
     case 'running':
-      return 'it runs';
+      return state.diskFailures ? `it runs, but ${describeDiskFailures(state.diskFailures)}` : 'it runs';
     case 'stopped':
       return 'it is stopped';
     case 'user-down':
@@ -63,7 +69,7 @@ export function describeInstanceState(state: InstanceState): string {
 
 /** Whether an instance runs or was stopped on purpose, and its mirror, if any, needs no attention. */
 export function isInstanceObservedHealthy(
-  state: InstanceState['kind'],
+  state: DisplayedInstanceState,
   mirror: ObservedInstance['mirror'],
 ): boolean {
   if (state === 'running') return mirror === 'none' || mirror === 'in-sync';

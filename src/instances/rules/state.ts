@@ -102,7 +102,7 @@ export function decideInstanceState(facts: InstanceStateFacts): InstanceState {
   const [guest] = guests;
   const isOnlyOnPrimary = guests.length === 1 && guest?.node === instance.primary;
   if (isOnlyOnPrimary && isExecuting(guest)) {
-    return findOpenMirror(guest, facts) ?? { kind: 'running', hasRuntime: guest.hasRuntime !== false };
+    return findOpenMirror(guest, facts) ?? toRunningState(guest);
   }
 
   // If our migration has left the guest paused, `paused` takes precedence over `busy`. A `busy` guest is not
@@ -120,6 +120,11 @@ export function decideInstanceState(facts: InstanceStateFacts): InstanceState {
   if (unknown !== undefined) return unknown;
 
   return guests.length === 0 ? decideWithoutGuest(facts) : decideInterruptedMigration(facts, owners);
+}
+
+function toRunningState({ hasRuntime, diskFailures }: Guest): InstanceState {
+  const running = { kind: 'running', hasRuntime: hasRuntime !== false } as const;
+  return diskFailures?.length ? { ...running, diskFailures } : running;
 }
 
 /**

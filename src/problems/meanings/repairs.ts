@@ -135,6 +135,12 @@ export const REPAIR_REASON_CODE_DEFINITIONS = {
     title: 'DRBD has suspended the I/O of a guest',
     origin: 'monitor',
   },
+  [Reason.diskRequestsFail]: {
+    severity: 'critical',
+    title: 'the disk requests of a guest fail',
+    origin: 'daemon',
+    is: ['of-guests'],
+  },
   [Reason.commonFault]: { severity: 'warning', title: 'most nodes report the same fault', origin: 'daemon' },
   [Reason.masterFault]: {
     severity: 'warning',

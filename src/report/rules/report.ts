@@ -195,6 +195,11 @@ function listInstanceNotes(instances: readonly AffectedInstance[]): readonly str
     }
   }
 
+  const failing = instances.filter(({ hadDiskFailures }) => hadDiskFailures).map(({ instance }) => instance);
+  if (failing.length > 0) {
+    notes.push(`The disk requests of ${formatTruncatedList(failing)} failed after the start.`);
+  }
+
   return notes;
 }
 

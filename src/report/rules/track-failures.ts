@@ -11,6 +11,7 @@ import type { RepairSnapshot } from '../../repair/load.ts';
 import { isRepairProgressing } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
 import type { AffectedInstance, FailedNode, FailureRecord, FencingSkippedInObserveMode } from '../records.ts';
+import { discountStartWithDiskFailures } from './disk-failures.ts';
 
 /** The facts from which the master updates the failure records. Times are in milliseconds since the epoch. */
 export interface FailureTrackingFacts {
@@ -230,23 +231,27 @@ function followRecord(record: FailureRecord, facts: FailureTrackingFacts): Failu
 }
 
 /**
- * Records where instances started after the recovery had ended.
+ * Records where instances started after the recovery had ended, and discounts starts with failing disks.
  *
  * Without this, the report would show their current state, and would change with any later outage.
  * Scenario: `a-later-outage-does-not-change-a-report`.
  */
 function addLateStarts(
   { instances }: FailureRecord,
-  { pass }: FailureTrackingFacts,
+  { pass, nowMs }: FailureTrackingFacts,
 ): AffectedInstance[] | null {
   if (instances === null || pass === undefined || pass === 'off') return instances;
 
   return instances.map((hit) => {
-    if (hit.runningMs !== null || hit.lateOn !== undefined) return hit;
-    if (pass.instancesSnapshot.instances.get(hit.instance)?.state.kind !== 'running') return hit;
+    const observed = pass.instancesSnapshot.instances.get(hit.instance);
+    const hasJustStarted =
+      hit.runningMs === null && hit.lateOn === undefined && observed?.state.kind === 'running';
+    const lateOn = hasJustStarted
+      ? pass.facts.instances.find(({ name }) => name === hit.instance)?.primary
+      : undefined;
 
-    const lateOn = pass.facts.instances.find(({ name }) => name === hit.instance)?.primary;
-    return lateOn === undefined ? hit : { ...hit, lateOn };
+    const updated = lateOn === undefined ? hit : { ...hit, lateOn, lateMs: nowMs };
+    return discountStartWithDiskFailures(updated, observed, nowMs);
   });
 }
 
@@ -356,7 +361,8 @@ function followInstances(record: FailureRecord, facts: FailureTrackingFacts): Af
     if (after === undefined) {
       hits.delete(instance.name);
     } else {
-      hits.set(instance.name, after);
+      const observed = pass.instancesSnapshot.instances.get(instance.name);
+      hits.set(instance.name, discountStartWithDiskFailures(after, observed, nowMs));
     }
   }
 
@@ -399,11 +405,14 @@ function followInstance(
  * when its node only lost the network.
  */
 function endOutage(
-  { instance, from, wasDown }: AffectedInstance,
+  { instance, from, wasDown, hadDiskFailures }: AffectedInstance,
   to: string,
   { nodes, seenMs }: FailureRecord,
   { jobs, nowMs }: Pick<RepairSnapshot['facts'], 'jobs' | 'nowMs'>,
 ): AffectedInstance | undefined {
+  // After failed disk requests, the outage has lasted beyond the job that started the guest.
+  if (hadDiskFailures) return { instance, from, to, runningMs: nowMs, hadDiskFailures };
+
   const ends = jobs
     .filter(
       (job) => job.instances.includes(instance) && job.status === 'success' && STARTS.includes(job.step),

@@ -38,6 +38,7 @@ import {
   type Ganeti,
   type GanetiFaults,
   type GanetiHost,
+  type GuestWrites,
   isWorking,
   mustExist,
   type Qemu,
@@ -113,6 +114,7 @@ interface GuestActions {
   /** Makes the volume under the instance's DRBD device fail on `host`, which is a Pacemaker name. */
   failDisk(name: string, host: string): void;
   resizeDisk(name: string): void;
+  setGuestWrites(name: string, outcome: GuestWrites): void;
   changeDrbd(change: Partial<Pick<Ganeti['drbd'], 'hasPolicy' | 'protocol'>>): void;
   /** Cuts the DRBD network of the given hosts, and restores it on all other hosts. */
   cutMirrors(hosts: readonly string[]): void;
@@ -272,6 +274,9 @@ function createGuestActions(ganeti: Ganeti): GuestActions {
   return {
     failDisk: (name, host) => failDisk(ganeti, hostOf(ganeti, host), name),
     resizeDisk: whereItRuns((ganetiHost, name) => beginResize(ganeti, ganetiHost, name)),
+    setGuestWrites: (name, outcome) => {
+      ganeti.faults.guestWrites = { ...ganeti.faults.guestWrites, [name]: outcome };
+    },
     changeDrbd: (change) => Object.assign(ganeti.drbd, change),
     cutMirrors: (hosts) => {
       ganeti.faults.cutMirrors = hosts;

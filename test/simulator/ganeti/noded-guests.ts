@@ -7,6 +7,8 @@ import type {
   GuestsHookRequest,
   ShellAnsweredHookRequest,
 } from '../../../src/ganeti/guests-hook.ts';
+import type { QemuState } from '../../../src/ganeti/qmp.ts';
+import { assessDiskRequests } from '../../../src/instances/rules/disk-failures.ts';
 import { instanceOfDisk, MIGRATION_PORT, toVolumeName, VOLUME_GROUP } from './config-file.ts';
 import { wipeDrbdDevice } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
@@ -127,8 +129,10 @@ export function answerGuestsHook(
 }
 
 function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsHookAnswer<'report-guests'> {
+  const answering = [...ganetiHost.guests].filter(([name]) => ganeti.faults.guestWrites?.[name] !== 'hang');
+
   return {
-    guests: [...ganetiHost.guests].map(([name, qemu]) => ({
+    guests: answering.map(([name, qemu]) => ({
       name,
       status: qemu.status,
       pid: pidOf(qemu),
@@ -137,11 +141,24 @@ function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsHookAnswer<
         ? {}
         : { transferMs: ganeti.world.clock.now() - qemu.transfer.beganMs }),
       hasRuntime: ganetiHost.runtimes.has(name),
+      ...countWrite(ganeti, name, qemu),
     })),
     poweredOff: [...ganetiHost.poweredOff],
     exitsAtReboot: [...ganetiHost.exitsAtReboot],
     userDown: [...ganetiHost.userDown],
   };
+}
+
+/** Lets a running guest make one write since the last query, and returns what the hook concludes. */
+function countWrite({ faults, world }: Ganeti, name: string, qemu: Qemu): Pick<QemuState, 'diskFailures'> {
+  const outcome = qemu.status === 'running' ? (faults.guestWrites?.[name] ?? 'succeed') : 'cease';
+  const failed = (qemu.writes?.failed ?? 0) + Number(outcome === 'fail');
+  const succeeded = (qemu.writes?.succeeded ?? 0) + Number(outcome === 'succeed');
+
+  const count = { disk: 'disk-0', request: 'writes', failed, succeeded } as const;
+  const { failing, records } = assessDiskRequests([count], qemu.writes?.records ?? [], world.clock.now());
+  qemu.writes = { failed, succeeded, records };
+  return failing.length === 0 ? {} : { diskFailures: failing };
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
+import type { LastDiskFailure } from '../../../src/instances/rules/disk-failures.ts';
 import type { Timer } from '../world/time.ts';
 import type { SimHost, World } from '../world/world.ts';
 import type { Configuration } from './config.ts';
@@ -74,6 +75,11 @@ export interface DiskCopy {
   readonly disk: number;
 }
 
+/** What can happen to a guest's writes. With `cease` it makes none, and with `hang` they block its QEMU. */
+export const GUEST_WRITES = ['succeed', 'fail', 'cease', 'hang'] as const;
+
+export type GuestWrites = (typeof GUEST_WRITES)[number];
+
 /** The process of an instance on one host. */
 export interface Qemu {
   /** QEMU's `MasterRoleRunState`. `inmigrate`: the target of a transfer. `postmigrate`: the source after the transfer. */
@@ -88,6 +94,8 @@ export interface Qemu {
   memory?: number | undefined;
   /** Whether the guest has run in another process since this one was paused. */
   hasOldMemory?: boolean;
+  /** The counts of the guest's writes, and what the node has recorded about their failures. */
+  writes?: { failed: number; succeeded: number; records: readonly LastDiskFailure[] };
 }
 
 /** A DRBD connection as one end sees it, with the states that this end last received. */
@@ -235,6 +243,8 @@ export interface GanetiFaults {
   drbdNoticeMs?: Readonly<Record<DrbdDevice['role'], number>>;
   /** Pacemaker names of the hosts whose network for DRBD is cut. */
   cutMirrors?: readonly string[];
+  /** What happens to the writes of each instance, on any host. By default they succeed. */
+  guestWrites?: Readonly<Record<string, GuestWrites>>;
   /** The duration of the post hooks of a failover, by the Ganeti name of the target node. */
   postHookMs?: Readonly<Record<string, number>>;
   /** The time that noded needs to start an instance, by the instance's full name. */

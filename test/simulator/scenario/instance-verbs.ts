@@ -4,7 +4,7 @@ import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
 import { listNodeNames, type RealInstance } from '../ganeti/instances.ts';
-import { NODE_PARTS } from '../ganeti/state.ts';
+import { GUEST_WRITES, NODE_PARTS } from '../ganeti/state.ts';
 import {
   forEachHost,
   parseChoice,
@@ -193,6 +193,12 @@ export const instanceVerbs: Verbs = {
   'pause-guest': guestVerb('QEMU stops the guest, as after a disk error', (ganeti, name) =>
     ganeti.pauseGuest(name, 'io-error'),
   ),
+  'guest-writes': {
+    usage: `INSTANCE ${GUEST_WRITES.join('|')}`,
+    description: 'what its writes do from now on, on any host; with hang, its QEMU does not answer',
+    act: ({ ganeti }, [name, outcome]) =>
+      ganeti.setGuestWrites(findInstance(ganeti, name), parseChoice(outcome, GUEST_WRITES)),
+  },
   'qemu-stop': guestVerb("an administrator types stop in its QEMU's monitor", (ganeti, name) =>
     ganeti.pauseGuest(name, 'paused'),
   ),

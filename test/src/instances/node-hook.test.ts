@@ -44,7 +44,7 @@ describe('the report of the guests of a node', () => {
         RUNNING,
       ],
     );
-    assert.deepEqual(commands, ['qmp_capabilities', 'query-migrate', 'query-status']);
+    assert.deepEqual(commands, ['qmp_capabilities', 'query-migrate', 'query-status', 'query-blockstats']);
   });
 
   it('has the pid of a QEMU', async () => {
@@ -180,8 +180,9 @@ describe('the report of the guests of a node', () => {
   it('joins an answer that arrives in pieces', async () => {
     const machine = scopedMachine();
     await startQmp(machine, 'web.lab.test', (command, socket) => {
+      if (command === 'query-blockstats') return;
       if (command !== 'query-status') return RUNS(command, socket);
-      const answer = answerQmp(command, 'running');
+      const answer = answerQmp(command, 'running') + answerQmp('query-blockstats', 'running');
       socket.write(answer.slice(0, 20));
       setTimeout(() => socket.write(answer.slice(20)), 20);
     });

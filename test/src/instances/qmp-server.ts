@@ -23,6 +23,7 @@ export function answerQmp(command: string, status: string, migration: object = {
   if (command === 'query-status') {
     return formatQmp({ return: { status, singlestep: false, running: status === 'running' } });
   }
+  if (command === 'query-blockstats') return formatQmp({ return: [] });
   return formatQmp({ return: command === 'query-migrate' ? migration : {} });
 }
 
