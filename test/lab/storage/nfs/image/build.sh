@@ -9,6 +9,7 @@ install -m 644 "$here/lab-nfs.service" /etc/systemd/system/
 
 # Debian 12's server does not know this option.
 grep -qi allow_set_io_flusher_fail /usr/bin/ganesha.nfsd || sed -i /Allow_Set_Io_Flusher_Fail/d $lib/ganesha.conf
+gcc -shared -fPIC -Os -s -o $lib/keep-udp.so "$here/keep-udp.c"
 
 # The server runs outside the hosts, and the client's daemons run in the storage kernel.
 systemctl --quiet --root=/ mask rpcbind.{service,socket} nfs-client.target nfs-ganesha{,-lock}.service

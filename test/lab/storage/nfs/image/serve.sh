@@ -7,4 +7,4 @@ ln -sf /proc/self/mounts /etc/mtab
 rpcbind
 # When an NFSv3 client reports that it has booted, statd makes the server drop that client's locks.
 rpc.statd --no-notify
-exec ganesha.nfsd -F -L STDERR -f /usr/lib/lab-nfs/ganesha.conf
+LD_PRELOAD=/usr/lib/lab-nfs/keep-udp.so exec ganesha.nfsd -F -L STDERR -f /usr/lib/lab-nfs/ganesha.conf
