@@ -19,6 +19,7 @@ import { benchRepair } from './repair.ts';
 import { benchRounds } from './rounds.ts';
 import { benchScenarios } from './scenarios.ts';
 import { benchSize } from './size.ts';
+import { benchStorage } from './storage.ts';
 import { tableOf } from './table.ts';
 import { benchWaits } from './waits.ts';
 
@@ -114,6 +115,9 @@ switch (process.argv[2]) {
     break;
   case 'size':
     process.exitCode = await benchSize(process.argv[3], process.argv[4]);
+    break;
+  case 'storage':
+    process.exitCode = await benchStorage(process.argv.slice(3));
     break;
   case 'waits':
     process.exitCode = await benchWaits();

@@ -8,7 +8,7 @@ type Timestamp = readonly [number, number];
 
 export interface QueuedOpcode {
   readonly status: string;
-  readonly input: { readonly node_name?: string };
+  readonly input: { readonly OP_ID?: string; readonly node_name?: string };
   /** When the opcode had its locks and began to work. */
   readonly exec_timestamp: Timestamp | null;
   readonly end_timestamp: Timestamp | null;
