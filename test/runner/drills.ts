@@ -22,7 +22,7 @@ import { runFiles } from './run-files.ts';
 const HEAVY =
   `fork drbd-deaths power-cycle guest-state-history failovers backups no-needless-fencing broken-mirrors
   watchdog repair drbd-fencing offline-member reboots gate guest-crashes drbd-suspension migrations
-  drbd-two-nodes drbd-stopped
+  nfs drbd-two-nodes drbd-stopped
   observe-only drbd-setup upgrades maintenance file-server shunning failure-reporting configuration-drift
   volume-groups ipv6 unfenced uneven-nodes unprivileged-attacks no-majority drbd-planned replaced-master
   wrong-fence-devices drbd-policy rack-switch cold-start`.split(/\s+/);
