@@ -35,6 +35,8 @@ const DEPENDS: readonly string[] = [
   'resource-agents',
   // For pkill.
   'procps',
+  // For the storage probe. Its module for Ceph comes with ceph-common.
+  'python3',
   // Without it, Ganeti waits for connections to a fenced node to time out, which delays each failover.
   'nftables',
 ];

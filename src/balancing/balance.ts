@@ -6,7 +6,11 @@ import { describeCommandFailure } from '../env/tools.ts';
 import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { type InstanceJob, queryMoveJobs } from '../ganeti/instances.ts';
 import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
-import { checkRequirementsOnNodes, findUnmetRequirement } from '../ganeti/node-requirements.ts';
+import {
+  checkRequirementsOnNodes,
+  findUnmetRequirement,
+  hasAnsweredForInstance,
+} from '../ganeti/node-requirements.ts';
 import { runHbal } from '../permissions/jobs.ts';
 import type { RepairFacts, RepairInstance } from '../repair/facts.ts';
 import { indexOnlineNodesByNodeGroup } from '../repair/rules/diagnose.ts';
@@ -105,7 +109,10 @@ async function listRestrictedInstances(
   const canRunEverywhere = ({ name, primary }: RepairInstance): boolean => {
     const group = online.get(nodes.get(primary)?.group ?? '') ?? [];
     return group.every(
-      (node) => survey?.answers.has(node) && !findUnmetRequirement(survey, name, node, true),
+      (node) =>
+        survey &&
+        hasAnsweredForInstance(survey, name, node) &&
+        !findUnmetRequirement(survey, name, node, true),
     );
   };
   return instances.filter((instance) => !canRunEverywhere(instance)).map(({ name }) => name);

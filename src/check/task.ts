@@ -207,7 +207,9 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
   ): Promise<CachedAnswers> {
     const env = this.#env;
     const read = readNodeRequirements(env);
-    const needs = JSON.stringify(read.kind === 'ok' && [...read.value.ofInstances]);
+    const needs = JSON.stringify(
+      read.kind === 'ok' && [...read.value.ofInstances, ...read.value.sharedDisks.poolsByNode],
+    );
 
     // A manual `gnt-ha check` may have stored a result from newer facts. Reuse the cached facts only if their
     // timestamp matches the stored result.

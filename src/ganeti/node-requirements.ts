@@ -9,6 +9,8 @@ import type { InstancePlacementConfig } from './guest-config.ts';
 import { sendHookRequest } from './hooks.ts';
 import { hasThirdPartyInstanceHooks } from './job-preconditions.ts';
 import { callNodedFunction, type NodedEndpoint } from './noded.ts';
+import { listSharedDisks, type SharedDisks } from './shared-disks.ts';
+import { probePaths, USED_MOUNT_SCHEMA } from './storage-probe.ts';
 
 /**
  * What a node must have in order to be the master, and to run each instance.
@@ -25,6 +27,7 @@ export interface NodeRequirements extends Pick<GanetiConfig, 'serial' | 'notAsci
    * `-mem-prealloc`).
    */
   readonly preallocating: ReadonlySet<string>;
+  readonly sharedDisks: SharedDisks;
 }
 
 /**
@@ -51,10 +54,18 @@ const EXTERNAL_MASTER_IP_SCRIPT = '/etc/ganeti/scripts/master-ip-setup';
  */
 export function readNodeRequirements(env: Pick<Env, 'files'>): Result<NodeRequirements> {
   const config = readConfig(env);
-  return config.kind === 'ok' ? { kind: 'ok', value: listNeeds(config.value) } : config;
+  if (config.kind !== 'ok') return config;
+
+  return { kind: 'ok', value: { ...listNeeds(config.value), sharedDisks: listSharedDisks(config.value) } };
 }
 
-function listNeeds({ serial, cluster, instances, disks, notAscii }: GanetiConfig): NodeRequirements {
+function listNeeds({
+  serial,
+  cluster,
+  instances,
+  disks,
+  notAscii,
+}: GanetiConfig): Omit<NodeRequirements, 'sharedDisks'> {
   const ofInstances = new Map<string, readonly string[]>();
   const preallocating = new Set<string>();
 
@@ -149,11 +160,17 @@ export const NODE_CHECK_HOOK_NAME = 'maintd-check';
 export const MISSING_PATHS_REQUEST_SCHEMA = v.object({
   kind: v.literal('report-equipment'),
   paths: v.array(v.string()),
+  /** How long the node waits for its file systems. */
+  waitMs: v.optional(v.pipe(v.number(), v.minValue(1)), 1_000),
 });
 
 const EQUIPMENT = v.object({
   /** The requested paths and storage that the node lacks. */
   missing: v.array(v.string()),
+  /** The requested paths whose file system has not answered in time. They do not count as missing. */
+  unanswered: v.optional(v.array(v.string())),
+  /** The mounts that hold the requested paths, apart from those of the operating system. */
+  mounts: v.optional(v.array(USED_MOUNT_SCHEMA)),
   /** The free huge pages in MiB, if one of the requested paths is in a `hugetlbfs`. */
   hugeMemory: v.optional(v.number()),
 });
@@ -161,45 +178,62 @@ const EQUIPMENT = v.object({
 /** A node's report of which required paths and storage it lacks, and of its free huge pages. */
 export type UnmetRequirementsReport = v.InferOutput<typeof EQUIPMENT>;
 
-/**
- * Reports which of the paths this node lacks, and how much memory is free in huge pages. It changes nothing.
- */
-export function checkLocalRequirements(
-  env: Pick<Env, 'files'>,
-  paths: readonly string[],
-): UnmetRequirementsReport {
-  const missing = paths.filter((path) => ['missing', 'unreadable'].includes(env.files.stat(path).kind));
+/** Matches the paths of the operating system. They are not on shared storage, so they need no probe. */
+const SYSTEM_PATH = /^\/(?:boot|dev|etc|sys|(?:usr\/)?(?:s?bin|lib))\//;
 
+/**
+ * Reports which of the paths this node lacks, which mounts hold the others, and how much memory is free in
+ * huge pages. It changes nothing.
+ */
+export async function checkLocalRequirements(
+  env: Env,
+  paths: readonly string[],
+  waitMs: number,
+): Promise<UnmetRequirementsReport> {
+  const { system = [], other = [] } = Object.groupBy(paths, (path) =>
+    SYSTEM_PATH.test(path) ? 'system' : 'other',
+  );
+  const missing = system.filter((path) => ['missing', 'unreadable'].includes(env.files.stat(path).kind));
+  const probed = await probePaths(env, other, waitMs);
+
+  return { ...probed, missing: [...missing, ...probed.missing], hugeMemory: readFreeHugeMemory(env, paths) };
+}
+
+/** Returns the free huge pages in MiB, if one of the paths is in a `hugetlbfs`. */
+export function readFreeHugeMemory(env: Pick<Env, 'files'>, paths: readonly string[]): number | undefined {
   const mounts = readFileOrEmpty(env, '/proc/mounts').matchAll(
     /^\S+ (\S+) hugetlbfs \S*pagesize=(\d+)([KM])/gm,
   );
   const usedMount = [...mounts].find(([, folder]) =>
     paths.some((path) => `${path}/`.startsWith(`${folder}/`)),
   );
-  if (usedMount === undefined) return { missing };
+  if (usedMount === undefined) return undefined;
 
   const [, , size, unit] = usedMount;
   const pageKib = Number(size) * (unit === 'M' ? 1_024 : 1);
   const pages = Number(
     readFileOrEmpty(env, `/sys/kernel/mm/hugepages/hugepages-${pageKib}kB/free_hugepages`),
   );
-  return { missing, hugeMemory: (pages * pageKib) / 1_024 };
+  return (pages * pageKib) / 1_024;
 }
 
 /** How many paths go into one request, which must fit into an environment variable of 128 KiB. */
 const PATHS_PER_REQUEST = 500;
+
+/** A node's noded, with the timeout of each call. */
+type TimedEndpoint = NodedEndpoint & { readonly timeoutMs: number };
 
 /**
  * Asks a node which of the required paths and storage it lacks. Returns a failure, and no partial report, if
  * any call to the node fails.
  */
 export async function checkRequirementsOnNode(
-  noded: NodedEndpoint,
+  noded: TimedEndpoint,
   needs: readonly string[],
 ): Promise<Result<UnmetRequirementsReport>> {
   const wanted = [...new Set(needs)];
   const [ofPaths, ofStorage] = await Promise.all([
-    askForPaths(noded, wanted.filter(isPath)),
+    askForPathsAndFolders(noded, wanted),
     askForStorage(noded, wanted),
   ]);
   if (ofPaths.kind === 'failed') return ofPaths;
@@ -209,23 +243,61 @@ export async function checkRequirementsOnNode(
   return { kind: 'ok', value: { ...ofPaths.value, missing } };
 }
 
-async function askForPaths(
-  noded: NodedEndpoint,
-  paths: readonly string[],
-): Promise<Result<UnmetRequirementsReport>> {
-  let found: UnmetRequirementsReport = { missing: [] };
+const PATH_RESULT = v.object({ 'shared-file-storage-path': v.optional(v.string()) });
 
-  for (let first = 0; first < paths.length; first += PATHS_PER_REQUEST) {
-    const request = { kind: 'report-equipment', paths: paths.slice(first, first + PATHS_PER_REQUEST) };
-    const answer = await sendHookRequest(noded, NODE_CHECK_HOOK_NAME, request, EQUIPMENT);
+/**
+ * Asks the node's hook for the required paths, and then noded whether Ganeti may use the storage folders.
+ *
+ * noded is asked only about folders that have just answered. It sets no time limit, so each call for a
+ * hanging folder would occupy one more of its few processes.
+ */
+async function askForPathsAndFolders(
+  noded: TimedEndpoint,
+  needs: readonly string[],
+): Promise<Result<UnmetRequirementsReport>> {
+  const prefix = STORAGE_PREFIXES.folder;
+  const folders = needs.filter((need) => need.startsWith(prefix)).map((need) => need.slice(prefix.length));
+  const report = await askForPaths(noded, [...needs.filter(isPath), ...folders]);
+  if (report.kind === 'failed') return report;
+
+  const missing = [...report.value.missing];
+  for (const folder of folders.filter((path) => !report.value.unanswered?.includes(path))) {
+    const args = [{ 'shared-file-storage-path': folder }, '', {}];
+    const answer = await callNodedFunction(noded, 'node_verify', args, PATH_RESULT);
     if (answer.kind === 'failed') return answer;
-    found = { ...found, ...answer.value, missing: [...found.missing, ...answer.value.missing] };
+    if (answer.value['shared-file-storage-path'] !== undefined) missing.push(prefix + folder);
   }
 
-  return { kind: 'ok', value: found };
+  return { kind: 'ok', value: { ...report.value, missing } };
 }
 
-const PATH_RESULT = v.object({ 'shared-file-storage-path': v.optional(v.string()) });
+async function askForPaths(
+  noded: TimedEndpoint,
+  paths: readonly string[],
+): Promise<Result<UnmetRequirementsReport>> {
+  // The rest of the timeout lets a busy node start the hook, and report on the storage that works.
+  const waitMs = noded.timeoutMs / 3;
+  const reports: UnmetRequirementsReport[] = [];
+
+  for (let first = 0; first < paths.length; first += PATHS_PER_REQUEST) {
+    const request = {
+      kind: 'report-equipment',
+      paths: paths.slice(first, first + PATHS_PER_REQUEST),
+      waitMs,
+    };
+    const answer = await sendHookRequest(noded, NODE_CHECK_HOOK_NAME, request, EQUIPMENT);
+    if (answer.kind === 'failed') return answer;
+    reports.push(answer.value);
+  }
+
+  const value = {
+    missing: reports.flatMap(({ missing }) => missing),
+    unanswered: reports.flatMap(({ unanswered = [] }) => unanswered),
+    mounts: reports.flatMap(({ mounts = [] }) => mounts),
+    hugeMemory: reports.findLast(({ hugeMemory }) => hugeMemory !== undefined)?.hugeMemory,
+  };
+  return { kind: 'ok', value };
+}
 
 /**
  * The schema of noded's list of storage providers: name, directory and validity (lib/backend.py,
@@ -237,7 +309,7 @@ const PROVIDERS = v.array(v.looseTuple([v.string(), v.string(), v.boolean()]));
 const VOLUME_GROUPS = v.record(v.string(), v.unknown());
 
 /**
- * Returns the required storage folders, providers and volume groups that a node lacks, asking noded as
+ * Returns the required storage providers and volume groups that a node lacks, asking noded as
  * `gnt-cluster verify` does.
  */
 async function askForStorage(
@@ -246,13 +318,6 @@ async function askForStorage(
 ): Promise<Result<readonly string[]>> {
   const named = (prefix: string): readonly string[] => needs.filter((need) => need.startsWith(prefix));
   const present: string[] = [];
-
-  for (const need of named(STORAGE_PREFIXES.folder)) {
-    const args = [{ 'shared-file-storage-path': need.slice(STORAGE_PREFIXES.folder.length) }, '', {}];
-    const answer = await callNodedFunction(noded, 'node_verify', args, PATH_RESULT);
-    if (answer.kind === 'failed') return answer;
-    if (answer.value['shared-file-storage-path'] === undefined) present.push(need);
-  }
 
   if (named(STORAGE_PREFIXES.provider).length > 0) {
     const answer = await callNodedFunction(noded, 'extstorage_diagnose', [], PROVIDERS);
@@ -267,7 +332,8 @@ async function askForStorage(
     present.push(...Object.keys(answer.value).map((name) => STORAGE_PREFIXES.group + name));
   }
 
-  return { kind: 'ok', value: needs.filter((need) => !isPath(need) && !present.includes(need)) };
+  const asked = [...named(STORAGE_PREFIXES.provider), ...named(STORAGE_PREFIXES.group)];
+  return { kind: 'ok', value: asked.filter((need) => !present.includes(need)) };
 }
 
 /**
@@ -338,6 +404,17 @@ export async function checkRequirementsOnNodes(
 
   const mayBePrepared = hasThirdPartyInstanceHooks(env.files, ['failover-pre', 'migrate-pre', 'start-pre']);
   return { needs, answers, mayBePrepared };
+}
+
+/** Whether a node has answered, and so have all its file systems that the instance needs. */
+export function hasAnsweredForInstance(
+  { needs, answers }: UnmetRequirementsByNode,
+  instance: string,
+  node: string,
+): boolean {
+  const answer = answers.get(node);
+  const wanted = needs.ofInstances.get(instance) ?? [];
+  return answer !== undefined && !wanted.some((need) => answer.unanswered?.includes(need));
 }
 
 /**

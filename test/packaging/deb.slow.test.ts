@@ -119,6 +119,7 @@ describe('the Debian package', () => {
       './usr/share/ganeti-ha/second-password',
       './usr/share/ganeti-ha/setup.example.yaml',
       './usr/share/ganeti-ha/setup.schema.json',
+      './usr/share/ganeti-ha/storage-probe',
       './usr/share/lintian/overrides/ganeti-ha',
       './usr/share/man/man7/ocf_ganeti_ganeti-master-promotable.7.gz',
       './usr/share/man/man7/ocf_ganeti_ganeti-master.7.gz',

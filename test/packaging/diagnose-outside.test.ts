@@ -50,9 +50,15 @@ describe('the diagnose script nfs', () => {
 });
 
 describe('the diagnose script rbd', () => {
-  it('takes only a timeout for a loss', () => {
-    const verdicts = [0, 2, 110].map((code) => verdict(makeHost({}, { rbd: `exit ${code}` }), 'rbd'));
-    assert.deepEqual(verdicts, ['Ok', 'Ok, unchecked', 'evacuate']);
+  it('takes only a timeout or the blocklist for a loss', () => {
+    const verdicts = [0, 2, 110, 108].map((code) => verdict(makeHost({}, { rbd: `exit ${code}` }), 'rbd'));
+    assert.deepEqual(verdicts, ['Ok', 'Ok, unchecked', 'evacuate', 'evacuate']);
+  });
+
+  it('reports a missing keyring, and does not ask for fencing because of it', () => {
+    const host = makeHost({}, { rbd: `echo "rbd: couldn't connect to the cluster!" >&2; exit 95` });
+    host.link(DISK, '/dev/rbd0');
+    assert.equal(verdict(host, 'rbd'), 'evacuate');
   });
 
   it("asks for fencing if a guest uses a device, or QEMU's own client", () => {

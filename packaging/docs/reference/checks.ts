@@ -42,7 +42,7 @@ const CHECKS = {
     'Repair the node, or add a master candidate.',
   ],
   instances: [
-    'Each instance would start on another node.',
+    'Each instance would start on another node, despite the Ceph or NFS locks of a dead one.',
     'Set a [repair policy](../how-to/repair-policy.md), free memory, or wait for the resync. The instance tag `ocf:repair:unprotected` accepts the risk.',
   ],
   maintenance: [

@@ -113,6 +113,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['Records that the local confd serves an outdated configuration.', paths.CONFD_CONFIG_STALE_SINCE_FILE],
     ['Since when the primary network or a daemon has been failing.', paths.PROBED_FAULT_FILE],
     ['The instances that were last known to be protected.', paths.PROTECTED_INSTANCES_FILE],
+    ['The locks of the storage probes.', paths.STORAGE_PROBE_LOCKS_DIR],
     ['The last published promotion score.', paths.PROMOTION_SCORE_FILE],
     [
       'Records that the node or its Pacemaker is shutting down.',

@@ -5,7 +5,7 @@ import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { hasUnacceptedFailoverRisk } from '../../health/rules/instances.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
-import { advise, type Remedy } from '../../problems/remedy.ts';
+import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import { lacksFailoverPolicy, readRepairPolicyFromTags } from '../../repair/rules/policy.ts';
 import {
@@ -149,6 +149,7 @@ export const REMEDY_BY_FAILOVER_RISK: Readonly<Record<FailoverRisk, Remedy>> = {
   'no-room': advise('Free some memory, or balance the cluster', 'hbal -L -C'),
   'repairs-stopped': advise('See the checks "maintenance-daemon", "pause" and "job-queue"'),
   'node-lacks': advise('Add what is missing on the other nodes. See', 'gnt-ha check --fail NODE'),
+  'no-takeover': advise('For the Ceph key or the mount option to change, run', 'gnt-ha check'),
   'backup-runs': advise('Wait for the backup to finish. See', 'gnt-job list --running'),
   blocked: advise('See', 'gnt-ha check --fail NODE'),
   unknown: advise('Check that all nodes answer', 'gnt-node list'),
@@ -171,7 +172,8 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
 
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0) {
-    return ok(`${formatCount(all.length - down.length, 'instance')} would start on another node${accepted}`);
+    const starting = formatCount(all.length - down.length, 'instance');
+    return ok(`${starting} would start on another node${accepted}${describeUntestedProviders(facts, all)}`);
   }
 
   const isUntagged = lacksFailoverPolicy(
@@ -180,6 +182,21 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
   return isUntagged
     ? ok(`no instance runs. A new one would not start on another node without: ${ALLOW_FAILOVER}`)
     : ok('no instance runs');
+}
+
+/** Returns a note on the `ext` providers that the predicted failovers rely on, or an empty text. */
+function describeUntestedProviders(
+  { master }: CheckFactsOnMaster,
+  predictions: readonly InstanceFailoverPrediction[],
+): string {
+  const providers = predictions
+    .filter(({ kind }) => kind === 'fails-over')
+    .flatMap(({ instance }) => master.needs?.sharedDisks.byInstance.get(instance) ?? [])
+    .filter((disk) => disk.kind === 'ext')
+    .map(({ provider }) => provider);
+  if (providers.length === 0) return '';
+
+  return `; only a power cut can test the locks of the ext storage ${formatTruncatedList([...new Set(providers)])}`;
 }
 
 /**
@@ -231,9 +248,15 @@ function describeUnprotected(
   });
   const text = formatTruncatedList(groups, '; ');
 
-  return known.length === 0
-    ? unknown(`instances that may stay down: ${text}`, REMEDY_BY_FAILOVER_RISK.unknown)
-    : warning(`instances that ${verb} stay down: ${text}`, REMEDY_BY_FAILOVER_RISK[first.risk]);
+  // No other command shows the exact remedies for storage, so none of them is left out.
+  const remedies = [
+    first.remedy ?? REMEDY_BY_FAILOVER_RISK[first.risk],
+    ...down.map(({ remedy = [] }) => remedy),
+  ];
+  const distinct = new Map(remedies.map((remedy) => [formatRemedy(remedy), remedy]));
+
+  const toFinding = known.length === 0 ? unknown : warning;
+  return toFinding(`instances that ${verb} stay down: ${text}`, [...distinct.values()].flat());
 }
 
 function assessMaintenance(facts: CheckFacts): Finding {

@@ -9,6 +9,11 @@ import { describeSuccessorObstacles, findMasterSuccessors } from '../../cluster/
 import { explainSilentConfd, listOtherOnlineCandidates } from '../../cluster/rules/votes.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import {
+  findUnmetRequirement,
+  type NodeRequirements,
+  type UnmetRequirementsReport,
+} from '../../ganeti/node-requirements.ts';
+import {
   ALL_FAILOVER_RISK_TEXTS,
   type FailoverProtectionStatus,
   type NoFailoverReason,
@@ -25,6 +30,7 @@ import { isForbiddenByObserveMode } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
+import type { RepairFacts } from '../../repair/facts.ts';
 import {
   createUnprotectedTagMatcher,
   type InstanceFailoverPrediction,
@@ -45,6 +51,7 @@ import {
 } from './facts.ts';
 import { collectFencingFacts, predictNodeFencing } from './fencing-plan.ts';
 import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
+import { findTakeoverObstacle, type NodeStorage } from './takeover.ts';
 
 /** The predicted handling of a failure, up to marking the nodes offline. All node names are Ganeti's. */
 export interface FailureHandlingPrediction {
@@ -444,14 +451,53 @@ export function predictInstanceRepairs(
     'repairs-off': isOff && 'repairs are switched off',
   });
   const answers = new Map(splitNodesByResponsiveness(readiness).known.map((answer) => [answer.node, answer]));
-  const predictions = predictInstanceFailovers(
-    { ...repairs.value, permissionContext, survey: { needs, answers } },
-    failed,
+  const repairFacts = { ...repairs.value, permissionContext, survey: { needs, answers } };
+  const predictions = predictInstanceFailovers(repairFacts, failed).map((prediction) =>
+    applyTakeoverObstacle(prediction, repairFacts, failed),
   );
 
   cached.set(key, predictions);
   repairCache.set(master, cached);
   return predictions;
+}
+
+/** The repair planner's input, with what the nodes have told `gnt-ha check` about their storage. */
+interface RepairFactsWithStorage extends RepairFacts {
+  readonly survey: {
+    readonly needs: NodeRequirements;
+    readonly answers: ReadonlyMap<string, NodeStorage & UnmetRequirementsReport>;
+  };
+}
+
+/**
+ * Turns a predicted failover into an outage if a possible target could not take over the disks. The repair
+ * planner never sees this result, so a real failover is tried in any case.
+ */
+function applyTakeoverObstacle(
+  prediction: InstanceFailoverPrediction,
+  { nodes, survey }: RepairFactsWithStorage,
+  failed: readonly string[],
+): InstanceFailoverPrediction {
+  if (prediction.kind !== 'fails-over') return prediction;
+
+  const { instance, from, to } = prediction;
+  const disks = survey.needs.sharedDisks.byInstance.get(instance) ?? [];
+  const isAlternative = (name: string): boolean => {
+    const node = nodes.get(name);
+    const isAvailable =
+      node?.state === 'online' && node.group === nodes.get(from)?.group && !failed.includes(name);
+    return isAvailable && findUnmetRequirement(survey, instance, name, false) === undefined;
+  };
+
+  const obstacle = findTakeoverObstacle({
+    disks,
+    needs: survey.needs.ofInstances.get(instance) ?? [],
+    source: survey.answers.get(from) ?? { node: from },
+    targets: [...survey.answers.values()].filter(
+      ({ node }) => node === to || (disks.length > 0 && isAlternative(node)),
+    ),
+  });
+  return obstacle === undefined ? prediction : { instance, from, kind: 'stays-down', ...obstacle };
 }
 
 /** The predicted course of a whole recovery. All node names are Ganeti's. */

@@ -1,7 +1,7 @@
 // Chooses the target nodes for instances. Failovers, evacuations, node maintenance and the predictions of
 // `gnt-ha check` all use this module.
 
-import { findUnmetRequirement } from '../../ganeti/node-requirements.ts';
+import { findUnmetRequirement, hasAnsweredForInstance } from '../../ganeti/node-requirements.ts';
 import type {
   InstanceResourceNeed,
   NodeLoad,
@@ -468,7 +468,8 @@ class Placer {
       // Avoid nodes that cannot write their files, for example because /run is full.
       // Scenario: `a-failover-avoids-a-node-with-a-full-run`.
       ({ isSick }) => isSick === true,
-      ({ name }) => survey?.answers.has(name) === false,
+      // Scenario: `a-failover-avoids-a-node-whose-mount-hangs`.
+      ({ name }) => survey !== undefined && !hasAnsweredForInstance(survey, request.instance, name),
       // Avoid nodes that another job has locked, but only if the guest is down while its job waits for the
       // lock.
       // Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.

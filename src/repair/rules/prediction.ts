@@ -3,6 +3,7 @@
 import type { UnusableDrbdCopy } from '../../instances/facts.ts';
 import { isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
+import type { Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairNode, RepairPolicy } from '../facts.ts';
 import { UNPROTECTED_INSTANCE_TAG } from '../tags.ts';
 import { describeStorageNotDeclaredShared, getStorageKind } from './diagnose.ts';
@@ -25,6 +26,7 @@ export const FAILOVER_RISK_TEXTS = {
   'repair-failed': 'an earlier repair has failed',
   'no-room': 'no other node has room for it',
   'node-lacks': 'the other nodes lack a bridge, a file or its storage',
+  'no-takeover': 'another node could not take over its disks',
   'repairs-stopped': 'no repair may start',
   'backup-runs': 'a backup locks all nodes, and may not be ended',
   blocked: 'its repair is blocked',
@@ -34,25 +36,30 @@ export const FAILOVER_RISK_TEXTS = {
 export type FailoverRisk = keyof typeof FAILOVER_RISK_TEXTS;
 
 /**
- * Whether this risk only means that information is missing, so that the instance's failover may still
- * succeed.
+ * Whether the instance's failover may still succeed, because information is missing or the outcome depends on
+ * the chosen node.
  */
 export function mayFailOverDespiteRisk(risk: string): boolean {
-  return risk === 'unknown' || risk === 'undeclared-storage';
+  return risk === 'unknown' || risk === 'undeclared-storage' || risk === 'no-takeover';
 }
 
 /**
  * What would happen to an instance if its primary node failed.
  *
  * `broken` describes the placement rules, such as N+1, that the instance would violate on its new node. It is
- * empty if there are none.
+ * empty if there are none. `remedy` is set if there is more exact advice than the usual one for the risk.
  */
 export type InstanceFailoverPrediction = {
   readonly instance: string;
   readonly from: string;
 } & (
   | { readonly kind: 'fails-over'; readonly to: string; readonly broken: string }
-  | { readonly kind: 'stays-down'; readonly risk: FailoverRisk; readonly because: string }
+  | {
+      readonly kind: 'stays-down';
+      readonly risk: FailoverRisk;
+      readonly because: string;
+      readonly remedy?: Remedy;
+    }
 );
 
 /**

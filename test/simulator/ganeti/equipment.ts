@@ -4,6 +4,7 @@ import type { UnmetRequirementsReport } from '../../../src/ganeti/node-requireme
 import type { InstanceEntry } from './config.ts';
 import { BRIDGE, EXT_STORAGE_PROVIDER, ISO_FILE, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
 import { type Ganeti, type GanetiHost, type NodePart, OpcodeError } from './state.ts';
+import { describeMounts } from './storage-clients.ts';
 
 function lacks({ faults }: Ganeti, node: string, part: NodePart): boolean {
   return faults.lacking?.get(node)?.has(part) === true;
@@ -23,7 +24,8 @@ export function answerEquipment(
   const isMissing = (path: string): boolean =>
     prefixes.some(([part, prefix]) => path.startsWith(prefix) && lacks(ganeti, host.ganetiName, part));
 
-  return { missing: paths.filter(isMissing) };
+  const shared = paths.filter((path) => path.startsWith(SHARED_DIR) && !isMissing(path));
+  return { missing: paths.filter(isMissing), ...describeMounts(ganeti, host.ganetiName, shared) };
 }
 
 /** Returns noded's answer to `vg_list` or `extstorage_diagnose`. */

@@ -30,6 +30,7 @@ import {
   isResponding,
   runInBackground,
 } from './state.ts';
+import { withCephProbe } from './storage-clients.ts';
 
 /** The text with which every ConfD packet begins. */
 const CONFD_MAGIC = 'plj0';
@@ -129,8 +130,9 @@ function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<un
   const { host } = to;
   const request = JSON.parse(Object(vars).GANETI_MAINTD_REQUEST);
   const isSurvey = request.kind === 'report-equipment';
-  const { surveyMs } = ganeti.faults;
-  if (isSurvey && surveyMs === undefined) return Promise.resolve(answerEquipment(ganeti, to, request.paths));
+  const survey = isSurvey ? answerEquipment(ganeti, to, request.paths) : undefined;
+  const surveyMs = survey?.unanswered?.length ? request.waitMs : ganeti.faults.surveyMs;
+  if (isSurvey && surveyMs === undefined) return Promise.resolve(survey);
 
   return new Promise((resolve) =>
     world.start(host, {
@@ -138,7 +140,9 @@ function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<un
       timeoutMs: 60_000,
       pid: 1_000_000 + Math.floor(world.clock.now()),
       run: async (env) => {
-        if (!isSurvey) return resolve(await reportFailoverReadiness(env, 'simulated'));
+        if (!isSurvey) {
+          return resolve(await reportFailoverReadiness(withCephProbe(ganeti, to, env), 'simulated'));
+        }
         await env.clock.sleep(surveyMs ?? 0);
         resolve(answerEquipment(ganeti, to, request.paths));
       },

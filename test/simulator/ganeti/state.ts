@@ -234,6 +234,8 @@ export interface GanetiFaults {
   startHalfFails?: (host: SimHost) => boolean;
   /** The parts that each node lacks, by its Ganeti name. */
   lacking?: Map<string, Set<NodePart>>;
+  /** How each node uses the shared storage, by its Ganeti name. */
+  storageClients?: Map<string, (typeof STORAGE_CLIENTS)[number]>;
   hail?: 'works' | 'hangs' | 'refuses';
   /** The duration of the memory transfer in new live migrations. */
   transferMs?: number;
@@ -405,3 +407,6 @@ export interface Operation {
 export const NODE_PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volumes', 'working-lvm'] as const;
 
 export type NodePart = (typeof NODE_PARTS)[number];
+
+/** What the storage probe can find on a node. */
+export const STORAGE_CLIENTS = ['good', 'nfs3', 'nolock', 'weak-key', 'no-key', 'silent'] as const;

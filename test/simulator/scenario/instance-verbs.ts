@@ -4,7 +4,7 @@ import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
 import { listNodeNames, type RealInstance } from '../ganeti/instances.ts';
-import { GUEST_WRITES, NODE_PARTS } from '../ganeti/state.ts';
+import { GUEST_WRITES, NODE_PARTS, STORAGE_CLIENTS } from '../ganeti/state.ts';
 import {
   forEachHost,
   parseChoice,
@@ -230,6 +230,16 @@ export const instanceVerbs: Verbs = {
     'add',
   ),
   'give-back': partVerb('restores this resource on the hosts', 'delete'),
+  'storage-client': {
+    usage: `${STORAGE_CLIENTS.join('|')} HOST…`,
+    description: 'the NFS mount or Ceph key that the storage probe finds on these hosts',
+    act: ({ world, ganeti: { faults } }, [word, ...hosts]) => {
+      const client = parseChoice(word, STORAGE_CLIENTS);
+
+      faults.storageClients ??= new Map();
+      for (const host of hosts) faults.storageClients.set(parseHostArgument(world, host).ganetiName, client);
+    },
+  },
   'pause-watcher': {
     usage: 'DURATION',
     description: 'gnt-cluster watcher pause',

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import * as v from 'valibot';
-import { checkLocalRequirements, checkRequirementsOnNode } from '../../../src/ganeti/node-requirements.ts';
+import { checkRequirementsOnNode, readFreeHugeMemory } from '../../../src/ganeti/node-requirements.ts';
 import type { ClusterOnWorld } from '../../luxi-cluster/on-world.ts';
 import type { World } from '../../programs/world.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
@@ -26,12 +26,32 @@ function ask(luxid: ClusterOnWorld, world: World, atLast: 'answers' | 'fails') {
     if (missing.length > 0 && atLast === 'fails') return [false, 'no luck'];
     return [true, [['maintd-check-post.d/ganeti-ha', 2, JSON.stringify({ missing })]]];
   };
-  return checkRequirementsOnNode({ env: mortal(world.root).env, address: world.address(H2) }, PATHS);
+  return checkRequirementsOnNode(
+    { env: mortal(world.root).env, address: world.address(H2), timeoutMs: 30_000 },
+    PATHS,
+  );
 }
 
 withInstance('a node is asked for the last of 1,200 paths, too', async (luxid, world) => {
-  assert.deepEqual(await ask(luxid, world, 'answers'), { kind: 'ok', value: { missing: [LAST] } });
+  assert.deepEqual((await ask(luxid, world, 'answers')).value?.missing, [LAST]);
 });
+
+withInstance(
+  'noded is not asked about a hanging folder, which does not count as missing',
+  async (luxid, world) => {
+    luxid.noded(H2).answer = (_, args) => {
+      if (!v.is(HOOK_CALL, args)) return [true, { 'shared-file-storage-path': 'not writable' }];
+      return [true, [['maintd-check-post.d/ganeti-ha', 2, '{"missing": [], "unanswered": ["/hangs"]}']]];
+    };
+
+    const noded = { env: mortal(world.root).env, address: world.address(H2), timeoutMs: 30_000 };
+    const report = await checkRequirementsOnNode(noded, [
+      'the storage folder /hangs',
+      'the storage folder /b',
+    ]);
+    assert.deepEqual(report.value?.missing, ['the storage folder /b']);
+  },
+);
 
 withInstance('the question fails if the node has not looked at all paths', async (luxid, world) => {
   assert.deepEqual(await ask(luxid, world, 'fails'), { kind: 'failed', message: 'hooks_runner: no luck' });
@@ -47,7 +67,7 @@ it('a node reports the free huge pages of the file system in which a mem_path li
   files.put('/sys/kernel/mm/hugepages/hugepages-1048576kB/free_hugepages', '3\n');
   const paths = ['/dev/hugepages', '/mnt/huge/guests', '/mnt/hugely'];
   assert.deepEqual(
-    paths.map((path) => checkLocalRequirements({ files }, [path]).hugeMemory),
+    paths.map((path) => readFreeHugeMemory({ files }, [path])),
     [20, 3_072, undefined],
   );
 });

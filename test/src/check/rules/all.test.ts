@@ -152,6 +152,7 @@ const NEEDS: NodeRequirements = {
   ofMaster: ['/eth0'],
   ofInstances: new Map([['web', ['/br0']]]),
   preallocating: new Set(),
+  sharedDisks: { byInstance: new Map(), poolsByNode: new Map() },
   notAscii: [],
 };
 

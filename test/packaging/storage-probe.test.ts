@@ -1,0 +1,75 @@
+// Runs agents/storage-probe on real mounts, in a mount namespace of its own.
+
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import type { Mount } from '../../src/ganeti/storage-probe.ts';
+
+const PROBE = join(import.meta.dirname, '../../agents/storage-probe');
+
+const canMount = spawnSync('unshare', ['--mount', 'sh', '-c', ': <>/dev/fuse']).status === 0;
+
+/** Runs the shell code `setup` in a new folder, and then probes paths below it. Returns the answers by path. */
+function probe(setup: string, paths: readonly string[]): ReadonlyMap<string, Mount | undefined> {
+  const cwd = mkdtempSync(join(tmpdir(), 'storage-probe-'));
+  const request = JSON.stringify({
+    paths: paths.map((path) => join(cwd, path)),
+    seconds: 3,
+    locks: `${cwd}/locks`,
+  });
+  const script = `tmpfs() { mkdir -p "$1"; mount -t tmpfs -o "size=$2" '' "$1"; touch "$1/disk"; }
+    probe() { printf %s "$REQUEST" | "$0"; }
+    ${setup}
+    probe`;
+
+  try {
+    const env = { PATH: process.env.PATH, REQUEST: request };
+    const output = execFileSync('unshare', ['--mount', 'sh', '-ec', script, PROBE], {
+      cwd,
+      env,
+      encoding: 'utf8',
+      timeout: 60_000,
+    });
+    const answers: { path: string; mount?: Mount }[] = JSON.parse(output.replaceAll(`${cwd}/`, ''));
+    return new Map(answers.map(({ path, mount }) => [path, mount]));
+  } finally {
+    rmSync(cwd, { recursive: true });
+  }
+}
+
+describe('the storage probe', { skip: !canMount && 'it needs root and FUSE' }, () => {
+  it('names the mount that really holds a file, behind nested, covered and bound mounts and links', () => {
+    const expected = {
+      'a/nested/disk': 'a/nested size=128k',
+      'b/covered/disk': 'b size=256k',
+      'with space/disk': 'with space size=128k',
+      'a/link': 'b size=256k',
+      'a/absent': 'missing',
+    };
+    const answers = probe(
+      `tmpfs a 64k; tmpfs a/nested 128k; tmpfs b/covered 192k; tmpfs b 256k
+      mkdir b/covered 'with space'; touch b/covered/disk
+      mount --bind a/nested 'with space'; ln -s ../b/disk a/link`,
+      Object.keys(expected),
+    );
+
+    const summarize = (mount: Mount) =>
+      `${mount.point} ${mount.options.find((option) => option.startsWith('size='))}`;
+    const found = [...answers].map(([path, mount]) => [path, mount ? summarize(mount) : 'missing']);
+    assert.deepEqual(Object.fromEntries(found), expected);
+  });
+
+  it('answers for the other mounts while one hangs', () => {
+    const setup = `tmpfs good 64k; mkdir dead; ln -s dead link; exec 3<>/dev/fuse
+      mount -i -c -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 dead "$PWD/dead"`;
+    assert.deepEqual([...probe(setup, ['dead/disk', 'link/disk', 'good/disk']).keys()], ['good/disk']);
+  });
+
+  it('does not access a mount on which an earlier probe is stuck', () => {
+    const setup = 'tmpfs a 64k; probe >/dev/null; exec 3<"$(echo locks/*)"; flock 3';
+    assert.equal(probe(setup, ['a/disk']).size, 0);
+  });
+});
