@@ -49,9 +49,10 @@ export function judgeCephAnswer(
 /**
  * How long Ceph's approval must last before a node goes down. The manager answers from statistics that lag:
  * by default, a silent OSD counts as up for 20 s (osd_heartbeat_grace), and the OSDs report every 5 s.
+ * Ceph 16 was seen to approve 26 s after an OSD had frozen, and to object after 32 s.
  * Scenario: `a-maintenance-does-not-trust-one-approval-of-ceph`.
  */
-export const CEPH_STEADY_MS = 30_000;
+export const CEPH_STEADY_MS = 45_000;
 
 const MAX_WAIT_MINUTES = 30;
 

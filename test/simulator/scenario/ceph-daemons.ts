@@ -7,7 +7,7 @@ import { forEachHost, parseChoice, parseDurationArgument, parseHostArgument, typ
 const BEHAVIOURS = ['works', 'hangs', 'no-manager'] as const;
 
 /** How long the manager's statistics still show an OSD as healthy. */
-const STATISTICS_LAG_MS = 20_000;
+const STATISTICS_LAG_MS = 30_000;
 
 /** A Ceph cluster with a monitor and an OSD on each host. Its pool can do without one OSD. */
 interface SimCeph {
@@ -85,7 +85,7 @@ export const cephDaemonVerbs: Verbs = {
   ),
   'ceph-degraded': {
     usage: 'HOST DURATION',
-    description: 'its OSD lacks data for DURATION, which Ceph reports only after 20 s',
+    description: 'its OSD lacks data for DURATION, which Ceph reports only after 30 s',
     act: ({ world }, [name, duration = '']) => {
       const nowMs = world.clock.now();
       const period = { fromMs: nowMs + STATISTICS_LAG_MS, untilMs: nowMs + parseDurationArgument(duration) };

@@ -32,8 +32,8 @@ test('an objection through one node outranks an approval through another, which 
   assert.deepEqual(chosen, [undefined, 'unknown', 'yes', 'no']);
 });
 
-test('an approval counts after 30 seconds', () => {
-  assert.deepEqual([decide('go', 60_000, 29_999), decide('go', 60_000, 30_000)], ['wait', 'go']);
+test('an approval counts after 45 seconds', () => {
+  assert.deepEqual([decide('go', 60_000, 44_999), decide('go', 60_000, 45_000)], ['wait', 'go']);
 });
 
 test('a wait becomes a refusal after 30 minutes', () => {
