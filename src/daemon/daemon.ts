@@ -296,6 +296,7 @@ async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): 
       isUnattended: true,
       offlineJobs: readOfflineJobs(env),
       reachability: tasks.instances,
+      failedStarts: tasks.diskLocks,
     });
     if (repairs.kind === 'refused') return { outcome: repairs };
 

@@ -14,6 +14,7 @@ import { mayPollClusterHealthNow } from '../notify/rules.ts';
 import { DeliverNotificationsTask, QueueNotificationsTask } from '../notify/task.ts';
 import { UnblockRecoveryTask } from '../repair/blocking-jobs.ts';
 import { BlockHungNodedTask } from '../repair/hung-nodes.ts';
+import { DiskLockTask } from '../repair/lock-task.ts';
 import type { RepairPassReport } from '../repair/pass.ts';
 import { GuestCrashRecordingTask } from '../report/crash-task.ts';
 import { LogbookSyncTask, NodeFailureRecordingTask } from '../report/failure-task.ts';
@@ -26,11 +27,12 @@ import { SlowDaemonTask } from './slow-daemon-task.ts';
 import { TaskRunner } from './task-runner.ts';
 import { PauseDuringGanetiUpgradeTask } from './upgrade-task.ts';
 
-/** The runner of all tasks, and the three tasks whose results the daemon's main loop reads directly. */
+/** The runner of all tasks, and the tasks whose results the daemon's main loop reads directly. */
 export interface DaemonTasks {
   readonly runner: TaskRunner<RepairPassReport>;
   readonly faults: NodeFaultPollingTask;
   readonly instances: InstancePollTask;
+  readonly diskLocks: DiskLockTask;
   readonly balancing: BalanceTask;
 }
 
@@ -43,6 +45,7 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
   const faults = new NodeFaultPollingTask(env);
   const blockingJobs = new UnblockRecoveryTask(env);
   const instances = new InstancePollTask(env);
+  const diskLocks = new DiskLockTask();
   const balancing = new BalanceTask(env);
   const failures = new NodeFailureRecordingTask(env, logbook);
 
@@ -65,6 +68,7 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
     new NodeShutdownTask(env),
     instances,
     new QemuPollTask(env),
+    diskLocks,
     new SealMirrorsTask(env),
     new PollNodeProblemsTask(env),
     new PeriodicCheckTask(env, sharedStatus, isRecovering),
@@ -75,5 +79,5 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
     failures,
     new GuestCrashRecordingTask(env, logbook),
   ]);
-  return { runner, faults, instances, balancing };
+  return { runner, faults, instances, diskLocks, balancing };
 }

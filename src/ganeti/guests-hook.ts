@@ -9,6 +9,11 @@ import { QEMU_STATE_SCHEMA } from './qmp.ts';
 
 const MINOR = v.pipe(v.number(), v.integer(), v.minValue(0));
 
+const INSTANCE_NAME = v.pipe(v.string(), v.regex(/^\w[\w.-]*$/));
+
+/** The paths of disk files, by instance name. */
+const DISK_FILES = v.record(INSTANCE_NAME, v.array(v.string()));
+
 const VOLUME_PATH = /^\w[\w.+-]*\/\w[\w.+-]*$/;
 
 /**
@@ -63,7 +68,15 @@ export const GUESTS_HOOK_REQUEST_SCHEMA = v.variant('kind', [
     port: v.pipe(v.number(), v.integer(), v.minValue(1)),
   }),
   // Resumes a guest whose QEMU has the status `paused`, and does nothing in any other status.
-  v.object({ kind: v.literal('wake-guest'), instance: v.pipe(v.string(), v.regex(/^\w[\w.-]*$/)) }),
+  v.object({ kind: v.literal('wake-guest'), instance: INSTANCE_NAME }),
+  // The next three requests concern failed starts (src/instances/failed-starts.ts).
+  v.object({ kind: v.literal('read-qemu-logs'), instances: v.array(INSTANCE_NAME) }),
+  v.object({ kind: v.literal('find-used-disks'), disks: DISK_FILES }),
+  v.object({
+    kind: v.literal('await-unlock'),
+    disks: DISK_FILES,
+    waitMs: v.number(),
+  }),
   // Ends the transfers that write a backup of the instance to this node.
   v.object({ kind: v.literal('end-backup'), instance: v.string() }),
   // Reports whether luxid and wconfd have ended, and whether the node has the master IP.
@@ -74,7 +87,17 @@ export type GuestsHookRequest = v.InferOutput<typeof GUESTS_HOOK_REQUEST_SCHEMA>
 
 type GuestsQuestion = Extract<
   GuestsHookRequest,
-  { kind: 'report-guests' | 'probe-node' | 'inspect-copies' | 'read-generations' | 'report-master' }
+  {
+    kind:
+      | 'report-guests'
+      | 'probe-node'
+      | 'inspect-copies'
+      | 'read-generations'
+      | 'report-master'
+      | 'read-qemu-logs'
+      | 'find-used-disks'
+      | 'await-unlock';
+  }
 >;
 
 /**
@@ -133,6 +156,11 @@ const GUESTS_ANSWERS = {
     v.object({ kind: v.literal('failed'), message: v.string() }),
   ]),
   'wake-guest': v.object({ isRunning: v.boolean() }),
+  'read-qemu-logs': v.object({
+    logs: v.array(v.object({ instance: v.string(), text: v.string(), ageMs: v.number() })),
+  }),
+  'find-used-disks': v.object({ used: v.array(v.string()) }),
+  'await-unlock': v.object({ unlocked: v.array(v.string()) }),
   'end-backup': v.object({}),
   'report-master': v.object({ isMasterStopped: v.boolean(), hasMasterIp: v.optional(v.boolean()) }),
 } satisfies Record<GuestsHookRequest['kind'], v.GenericSchema>;

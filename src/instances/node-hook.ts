@@ -15,6 +15,7 @@ import { KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { actionsOrderedByMaster } from '../permissions/orders.ts';
 import { queryGuestsWithDiskFailures } from './disk-failures.ts';
+import { awaitUnlockedDisks, findUsedDisks, readQemuLogs } from './failed-starts.ts';
 
 /** Carries out the request in the hook's environment. An unknown request is ignored and returns undefined. */
 export async function handleGuestsHookRequest(
@@ -49,15 +50,25 @@ export async function handleGuestsHookRequest(
       return await actionsOrderedByMaster.closeConnections(env, request.addresses, request.port);
     case 'wake-guest':
       return { isRunning: await actionsOrderedByMaster.continueQemu(env, request.instance) };
+    case 'read-qemu-logs':
+      return readQemuLogs(env, request.instances);
+    case 'find-used-disks':
+      return findUsedDisks(env, request.disks);
+    case 'await-unlock':
+      return await awaitUnlockedDisks(env, request.disks, request.waitMs);
     case 'end-backup':
       actionsOrderedByMaster.endBackup(env, request.instance);
       return {};
     case 'report-master':
-      return {
-        isMasterStopped: VOTING_DAEMONS.every((daemon) => readDaemonState(env, daemon).kind === 'stopped'),
-        hasMasterIp: env.host.addresses().includes(readSsconf(env.files).value?.masterIp ?? ''),
-      };
+      return reportMasterRole(env);
   }
+}
+
+function reportMasterRole(env: Env): GuestsHookAnswer<'report-master'> {
+  return {
+    isMasterStopped: VOTING_DAEMONS.every((daemon) => readDaemonState(env, daemon).kind === 'stopped'),
+    hasMasterIp: env.host.addresses().includes(readSsconf(env.files).value?.masterIp ?? ''),
+  };
 }
 
 /** Returns the state of each QEMU on this node, and the guests that have shut themselves down. */

@@ -16,6 +16,7 @@ import type {
 } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
 import { getStorageKind } from './diagnose.ts';
+import { adviseOnDiskLock } from './disk-locks.ts';
 import { formatRemoveTagsCommand } from './policy.ts';
 
 type RepairNodes = RepairFacts['nodes'];
@@ -42,6 +43,10 @@ export function adviseOnUnhealthyInstance(
   if (!hasRemedyForCopies && isDataUnreachable(subject, nodes)) {
     return [...adviseAgainstReinstall(plan), ...adviseOnUnreachableData(subject, nodes)];
   }
+
+  const lock = subject.failedStart?.hasLockEnded ? undefined : subject.failedStart?.lock;
+  const isRetrying = diagnosis.kind === 'blocked' && diagnosis.rule === 'busy';
+  if (lock !== undefined && isRetrying) return adviseOnDiskLock(lock, subject);
 
   return diagnosis.kind === 'blocked' ? diagnosis.remedy : adviseOnRepair(plan, nodes, stop);
 }
@@ -133,12 +138,13 @@ function adviseOnWait(
   { state, action, lack, subject }: InstanceRepairPlan,
   stop: PermissionRefusal | undefined,
 ): Remedy {
-  const { name, secondary = '' } = subject;
+  const { name, secondary = '', failedStart } = subject;
   const wait = action.kind === 'wait' ? action.wait : undefined;
 
   if (lack !== undefined) return advise('Provide what is missing on that node. The repair then continues.');
   if (wait === 'no-resources') return advise('Bring a node back, or stop instances that you do not need.');
   if (wait === 'stopped') return adviseOnStop(name, stop);
+  if (failedStart?.lock !== undefined) return adviseOnDiskLock(failedStart.lock, subject);
 
   if (wait === 'node-return') {
     return [
@@ -148,10 +154,11 @@ function adviseOnWait(
   }
 
   if (state === 'failed' || wait === 'retry-later') {
-    return advise(
-      'ganeti-ha keeps trying. Find the cause in /var/log/ganeti/kvm on its node, or with',
-      'gnt-job list --error',
-    );
+    const isCauseQuoted = failedStart?.status === 'failed' && failedStart.unreadQemuLogMs === undefined;
+    const where = isCauseQuoted
+      ? 'Fix that cause. For all attempts, run'
+      : 'Find the cause in /var/log/ganeti/kvm on its node, or with';
+    return advise(`ganeti-ha keeps trying. ${where}`, 'gnt-job list --error');
   }
   return advise('Wait for the jobs to end. To see them, run', 'gnt-job list');
 }

@@ -287,7 +287,8 @@ function diagnoseDown(
   }
 
   const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
-  return { kind: 'broken', step: 'start', type, because: `it has stopped running on ${name}` };
+  const fault = instance.failedStart === undefined ? 'has stopped running' : 'has not started';
+  return { kind: 'broken', step: 'start', type, because: `it ${fault} on ${name}` };
 }
 
 /** Blocks the failover or migration of a DRBD instance unless the copy on its secondary node may be used. */

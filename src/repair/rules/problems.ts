@@ -16,6 +16,7 @@ import type {
 } from '../facts.ts';
 import { adviseOnUnhealthyInstance } from './advice.ts';
 import { isBlockedByGuestState } from './guest-diagnosis.ts';
+import { describeJobOutcome } from './restart.ts';
 
 /**
  * The reason code under which each cause of a blocked or waiting repair is reported. Causes that are
@@ -62,7 +63,16 @@ export function isInLongRetryBackoff({ state, action }: InstanceRepairPlan): boo
 }
 
 /** Returns a clause on what is wrong with the instance, and why it is not repaired yet. */
-export function describeInstanceProblemCause({ diagnosis, because, state }: InstanceRepairPlan): string {
+export function describeInstanceProblemCause(plan: InstanceRepairPlan): string {
+  const { failedStart } = plan.subject;
+  const situation = describeSituation(plan);
+  if (failedStart?.status !== 'failed') return situation;
+
+  const outcome = describeJobOutcome(failedStart);
+  return situation.includes(outcome) ? situation : `${situation}; ${outcome}`;
+}
+
+function describeSituation({ diagnosis, because, state }: InstanceRepairPlan): string {
   if (diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear') return diagnosis.because;
 
   const isComplete = diagnosis.kind === 'healthy' || because.includes(diagnosis.because);
@@ -130,7 +140,10 @@ export function listInstanceProblems(
 function listCodes(plan: InstanceRepairPlan): readonly ReasonCode[] {
   // For an instance that was stopped on purpose, report a delayed repair rather than an outage.
   const isStopped = toInstanceStateForDisplay(plan.subject.observed.state) === 'stopped';
-  const codes = [findRepairCode(plan), findGuestFaultCode(plan)]
+
+  // A failed start stays reported while the next attempt runs.
+  const isRetrying = plan.subject.failedStart?.status === 'failed' && findRepairObstacle(plan) === 'busy';
+  const codes = [findRepairCode(plan), isRetrying ? Reason.instanceDown : findGuestFaultCode(plan)]
     .filter((code) => code !== undefined)
     .map((code) => (code === Reason.instanceDown && isStopped ? Reason.repairTooSlow : code));
   return [...new Set(codes)];
@@ -151,7 +164,8 @@ function chooseOverdueCode(
  * Whether the description of the instance's problem is free of confidential text. Tags, error messages and
  * the reason for a pause may all be confidential.
  */
-function isCausePublic({ state, diagnosis }: InstanceRepairPlan): boolean {
+function isCausePublic({ state, diagnosis, subject }: InstanceRepairPlan): boolean {
+  if (subject.failedStart?.status === 'failed') return false;
   if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
   return state !== 'failed' && state !== 'unclear' && diagnosis.rule !== 'not-observed';
 }
@@ -172,6 +186,7 @@ function toInstanceCause(plan: InstanceRepairPlan, remedy: Remedy): string {
     toInstanceStateForDisplay(observed) === 'down',
     findRepairObstacle(plan),
     remedy.map(({ text }) => text),
+    subject.failedStart?.lock ?? subject.failedStart?.error?.replaceAll(subject.name, '').replace(/\d+/g, ''),
   ];
 
   // The diagnosis of a busy instance may contain a job ID, which would prevent grouping. Use the primary node

@@ -4,6 +4,7 @@ import { orderFailedTargets, type TargetFailure } from '../../placement/rules/ne
 import type {
   RepairableDiagnosis,
   RepairFacts,
+  RepairInstance,
   RepairJob,
   RepairPolicy,
   RepairStepKind,
@@ -12,6 +13,7 @@ import type {
   RetryNodePreferences,
 } from '../facts.ts';
 import type { RepairTagState } from '../tags.ts';
+import { describeDiskLock } from './disk-locks.ts';
 import { permitsRepairType } from './policy.ts';
 
 /**
@@ -87,7 +89,7 @@ function hasRunAfter(job: RepairJob, next: RepairJob | undefined, nowMs: number)
 
 /** What is needed, besides the earlier jobs, to decide when and where a repair is tried again. */
 export interface RepairRetryFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
-  readonly instance: { readonly primary: string };
+  readonly instance: Pick<RepairInstance, 'primary' | 'failedStart'>;
   readonly policy: RepairPolicy;
   /** Why the instance must not leave its primary node, or undefined if it may. */
   readonly noMove?: string | undefined;
@@ -118,16 +120,48 @@ export function decideNextStartAttempt(
   diagnosis: RepairableDiagnosis,
   facts: RepairRetryFacts,
 ): NextRepairAttempt {
-  const { primary } = facts.instance;
+  const { primary, failedStart } = facts.instance;
   const last = failures.at(-1);
   if (last === undefined) return { kind: 'go' };
 
   const backoffMs = computeBackoffMs(failures);
   const wait = describeBackoff(last, backoffMs);
+  const isResting = hasJobEndedWithin(last, backoffMs, facts.nowMs);
+
+  // A locked disk is no fault of the node. Another node would fail too, or would ignore the lock of a writer.
+  // Scenario: `an-nfs3-lock-keeps-the-guest-on-one-node-until-the-dead-node-boots`.
+  if (failedStart?.lock !== undefined && diagnosis.step === 'start') {
+    const isDue = last.hasLockEnded === true || !isResting;
+    return isDue ? { kind: 'go' } : { kind: 'wait', ...wait };
+  }
 
   // A failure that cannot be blamed on one node delays the attempts on all nodes.
-  const isGeneralFailure = findFailingNode(last, primary) === undefined && !isWithdrawn(failures);
-  if (isGeneralFailure && hasJobEndedWithin(last, backoffMs, facts.nowMs)) return { kind: 'wait', ...wait };
+  const isGeneralFailure = !isFaultOfNode(last, primary) && !isWithdrawn(failures);
+  if (isGeneralFailure && isResting) return { kind: 'wait', ...wait };
+
+  return chooseNodeForStart({ failures, last, backoffMs }, type, diagnosis, facts);
+}
+
+/** Whether a failed job speaks against one node. Until QEMU's log is read, the cause may be a lock instead. */
+function isFaultOfNode(job: RepairJob, primary: string): boolean {
+  return findFailingNode(job, primary) !== undefined && job.unreadQemuLogMs === undefined;
+}
+
+interface FailedAttempts {
+  readonly failures: readonly RepairJob[];
+  readonly last: RepairJob;
+  readonly backoffMs: number;
+}
+
+/** Decides whether the guest tries its primary node or another one, or waits because all have just failed. */
+function chooseNodeForStart(
+  { failures, last, backoffMs }: FailedAttempts,
+  type: RepairType,
+  diagnosis: RepairableDiagnosis,
+  facts: RepairRetryFacts,
+): NextRepairAttempt {
+  const { primary } = facts.instance;
+  const wait = describeBackoff(last, backoffMs);
 
   // `diagnosis.escape` is set only for a start, so the branch below handles a failover. It tries another
   // target node, or waits if all targets have failed recently.
@@ -172,10 +206,22 @@ const BACKOFF_MS = { min: 20_000, max: 240_000 } as const;
  */
 const PATIENCE_MS = 3_600_000;
 
+/**
+ * The shortest delay after a start has met a lock on a shared file. It is longer than an NFSv4 lease, because
+ * the daemon notices the end of such a lock without a job (`DiskLockTask`).
+ */
+const FILE_LOCK_BACKOFF_MS = 120_000;
+
+/** Whether a start has failed because of a lock on a file. */
+export function hasFileLock(job: RepairJob | undefined): boolean {
+  return job?.lock !== undefined && job.lock.kind !== 'rbd';
+}
+
 function computeBackoffMs(failures: readonly RepairJob[]): number {
   const failingMs = measureFailingMs(failures);
   const factor = failingMs > PATIENCE_MS ? new Set(failures.map(({ node }) => node)).size : 1;
-  return factor * Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.min, failingMs));
+  const minMs = hasFileLock(failures.at(-1)) ? FILE_LOCK_BACKOFF_MS : BACKOFF_MS.min;
+  return factor * Math.min(BACKOFF_MS.max, Math.max(minMs, failingMs));
 }
 
 /** Returns the time from the first failure to the last. */
@@ -302,7 +348,8 @@ export function explainWhyInstanceCannotMove(
 const REPORT_AFTER_MS = 120_000;
 
 function isFailingPersistently(failures: readonly RepairJob[]): boolean {
-  return failures.length >= MAX_STARTS && measureFailingMs(failures) >= REPORT_AFTER_MS;
+  const hasTriedEnough = failures.length >= MAX_STARTS || hasFileLock(failures.at(-1));
+  return hasTriedEnough && measureFailingMs(failures) >= REPORT_AFTER_MS;
 }
 
 /**
@@ -317,6 +364,8 @@ export function describeFailedAttempts(
   const last = counted.at(-1);
   if (last === undefined || !isFailingPersistently(counted)) return undefined;
 
+  if (last.lock !== undefined) return describeJobOutcome(last);
+
   const noMoveText = whyNoMove === undefined ? '' : `, and ${whyNoMove}`;
   return `${counted.length} attempts did not keep it running${noMoveText}; ${describeLastAttempt(last)}`;
 }
@@ -326,13 +375,21 @@ function describeLastAttempt(job: RepairJob): string {
 }
 
 /** Returns a clause that says how an unsuccessful job has ended. */
-export function describeJobOutcome({ id, status, error, noResources }: RepairJob): string {
+export function describeJobOutcome({
+  id,
+  status,
+  error,
+  noResources,
+  lock,
+  hasLockEnded,
+}: RepairJob): string {
   if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
   if (status === 'canceled') return `job ${id} was cancelled`;
 
   const outcome = noResources ? 'found no node with enough free resources' : 'failed';
   const detail = error === undefined ? '' : ` (${error})`;
-  return `job ${id} ${outcome}${detail}`;
+  const lockText = lock === undefined || hasLockEnded ? '' : `${describeDiskLock(lock)}, so `;
+  return `${lockText}job ${id} ${outcome}${detail}`;
 }
 
 /**

@@ -3,6 +3,7 @@
 import type { UnmetRequirementsReport } from '../../../src/ganeti/node-requirements.ts';
 import type { InstanceEntry } from './config.ts';
 import { BRIDGE, EXT_STORAGE_PROVIDER, ISO_FILE, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
+import { isDiskLocked } from './disk-locks.ts';
 import { type Ganeti, type GanetiHost, type NodePart, OpcodeError } from './state.ts';
 import { describeMounts } from './storage-clients.ts';
 
@@ -60,6 +61,8 @@ export function canAttach(ganeti: Ganeti, node: string, { disk_template: templat
 
 /** Whether QEMU could run the instance on this host, if it had the memory and the data. */
 export function canRun(ganeti: Ganeti, { host }: GanetiHost, entry: InstanceEntry): boolean {
+  if (isDiskLocked(ganeti, entry)) return false;
+
   const isLacking = entry.needs?.some((part) => lacks(ganeti, host.ganetiName, part)) === true;
   return !isLacking && canAttach(ganeti, host.ganetiName, entry) && ganeti.faults.startFails?.(host) !== true;
 }

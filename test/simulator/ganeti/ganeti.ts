@@ -7,6 +7,7 @@ import type { SimHost, World } from '../world/world.ts';
 import { createGanetiAdministrator, type SimGaneti } from './administrator.ts';
 import type { Configuration } from './config.ts';
 import { startAtBoot } from './daemons.ts';
+import { leaveDiskLocks } from './disk-locks.ts';
 import { installDrbd } from './drbd-tools.ts';
 import { endGuests, startInitialGuests } from './guests.ts';
 import { createInitialConfiguration, type GanetiOptions } from './initial.ts';
@@ -119,6 +120,7 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
     poweredOff: (host) => {
       const ganetiHost = ganeti.hostState(host);
       endAllDaemons(ganetiHost);
+      leaveDiskLocks(ganeti, ganetiHost);
       endGuests(ganeti, ganetiHost);
 
       ganetiHost.jobProcesses.clear();

@@ -10,6 +10,7 @@ import type {
 import type { QemuState } from '../../../src/ganeti/qmp.ts';
 import { assessDiskRequests } from '../../../src/instances/rules/disk-failures.ts';
 import { instanceOfDisk, MIGRATION_PORT, toVolumeName, VOLUME_GROUP } from './config-file.ts';
+import { listUsedDisks } from './disk-locks.ts';
 import { wipeDrbdDevice } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
 import { listStorage } from './equipment.ts';
@@ -120,6 +121,8 @@ export function answerGuestsHook(
       if (qemu?.status === 'paused') wakeGuest(ganeti, ganetiHost, request.instance);
       return JSON.stringify({ isRunning: qemu?.status === 'running' });
     }
+    case 'find-used-disks':
+      return JSON.stringify({ used: listUsedDisks(ganeti, ganetiHost) });
     case 'end-backup':
       ganetiHost.backups.delete(request.instance);
       return '{}';

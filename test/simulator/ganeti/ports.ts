@@ -18,6 +18,7 @@ import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { HttpAnswer, SimHost, TcpAnswer, World } from '../world/world.ts';
 import { type Configuration, findMasterEntry, toCertificateDigest } from './config.ts';
 import { stopMaster } from './daemons.ts';
+import { awaitUnlock } from './disk-locks.ts';
 import { answerEquipment } from './equipment.ts';
 import { acceptsCallsFrom, readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
 import { answerGuestsHook, executeGuestCall } from './noded-guests.ts';
@@ -109,7 +110,10 @@ function answerNoded(
   const toHookAnswer = (output: unknown): HttpAnswer => toAnswer(toHookResults(String(hook), output));
   if (hook === NODE_CHECK_HOOK_NAME) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
   if (hook === GUESTS_HOOK_NAME) {
-    const text = answerGuestsHook(ganeti, to, JSON.parse(Object(vars).GANETI_MAINTD_REQUEST));
+    const request = JSON.parse(Object(vars).GANETI_MAINTD_REQUEST);
+    if (request.kind === 'await-unlock') return awaitUnlock(ganeti, request).then(toHookAnswer);
+
+    const text = answerGuestsHook(ganeti, to, request);
     if (text === undefined) return runRealGuestsHook(ganeti, to, vars).then(toHookAnswer);
     return toAnswer([[`${GUESTS_HOOK_NAME}-post.d/ganeti-ha`, 2, text]]);
   }

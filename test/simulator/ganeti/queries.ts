@@ -235,8 +235,8 @@ function jobRow(job: SimJob): Fields {
     status,
     opstatus,
     opresult,
-    oplog: opstatus.map((opStatus) =>
-      opStatus === 'running'
+    oplog: opstatus.map((opStatus, position) =>
+      opStatus === 'running' || position === opstatus.indexOf('error')
         ? log.map((line, index) => [index + 1, timestamp(receivedMs), 'message', line])
         : [],
     ),

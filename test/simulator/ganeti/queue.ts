@@ -421,8 +421,9 @@ function setOpcodeStatus(
   const begunMs = [...(job.begunMs ?? [])];
   if (status === 'running') begunMs.push(wallMs(ganeti, ganetiHost));
 
+  const log = status === 'error' ? job.log : undefined;
   const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
-  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begunMs, log: undefined });
+  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begunMs, log });
 }
 
 function finishJob(

@@ -1,6 +1,7 @@
 // The opcodes that start and stop an instance, and how they activate and deactivate its disks.
 
 import { type InstanceEntry, withInstance } from './config.ts';
+import { failOnLockedFile, isDiskLocked, logRefusedMap } from './disk-locks.ts';
 import { activateDrbd, findMirrorEnd, promote, takeDown } from './drbd-devices.ts';
 import { canAttach, canRun } from './equipment.ts';
 import { passGate, runStopHook } from './gate.ts';
@@ -105,6 +106,11 @@ export async function assembleDisks(
   const { ganeti } = operation;
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, true);
+
+  if (entry.disk_template === 'rbd' && isDiskLocked(ganeti, entry)) {
+    logRefusedMap(operation, primary);
+    return false;
+  }
 
   if (secondary === undefined) {
     return await callNodeOrThrow(
@@ -238,9 +244,11 @@ export async function startOnPrimary(
   if (startMs !== undefined) await operation.task.sleep(startMs);
 
   const errorText = `Could not start instance ${name} on node ${on}`;
-  const hasFailed = await callNodeOrThrow(operation, on, errorText, (ganetiHost) => {
+  const error = await callNodeOrThrow(operation, on, errorText, (ganetiHost) => {
     const isNew = !ganetiHost.guests.has(name);
-    if (isNew && !canRun(ganeti, ganetiHost, entry)) return true;
+    if (isNew && isDiskLocked(ganeti, entry)) return failOnLockedFile(ganetiHost, name);
+    if (isNew && !canRun(ganeti, ganetiHost, entry)) return 'simulated';
+    ganeti.faults.heldLocks?.delete(name);
 
     const isHalf = isNew && ganeti.faults.startHalfFails?.(ganetiHost.host) === true;
     const requested = operation.op.startup_paused === true ? 'paused' : 'run';
@@ -249,10 +257,10 @@ export async function startOnPrimary(
     // The guest gets the free memory, between its minimum and maximum (hv_base.py, _InstanceStartupMemory).
     const free = Math.min(entry.memory, getFreeMemory(ganeti, operation.config(), ganetiHost));
     startGuest(ganeti, ganetiHost, name, Math.max(entry.min_memory ?? entry.memory, free), how);
-    return isHalf;
+    return isHalf ? 'simulated' : undefined;
   });
-  if (!hasFailed) return;
+  if (error === undefined) return;
 
   await shutDownDisks(operation, entry);
-  throw new OpcodeError('OpExecError', `${errorText}: Hypervisor error: simulated`);
+  throw new OpcodeError('OpExecError', `${errorText}: Hypervisor error: ${error}`);
 }

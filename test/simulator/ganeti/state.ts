@@ -47,7 +47,7 @@ export interface SimJob {
   readonly status: JobStatus;
   readonly opstatus: readonly JobStatus[];
   readonly opresult: readonly unknown[];
-  /** The lines that the running opcode has logged. */
+  /** The lines that the running or failed opcode has logged. */
   readonly log?: readonly string[] | undefined;
   /** The time of the submission, in milliseconds since the epoch on the master's clock. */
   readonly receivedMs: number;
@@ -232,6 +232,10 @@ export interface GanetiFaults {
   startFails?: (host: SimHost) => boolean;
   /** Whether the current start fails and leaves a process in `prelaunch`. */
   startHalfFails?: (host: SimHost) => boolean;
+  /** The storage that keeps the locks of a host which loses its power. */
+  locks?: 'none' | 'nfs3' | 'nfs4' | 'rbd-weak-key';
+  /** The locks that no running guest holds, by instance name. Without `diedMs`, the holder is alive. */
+  heldLocks?: Map<string, { readonly host: SimHost; readonly boot: number; readonly diedMs?: number }>;
   /** The parts that each node lacks, by its Ganeti name. */
   lacking?: Map<string, Set<NodePart>>;
   /** How each node uses the shared storage, by its Ganeti name. */

@@ -225,6 +225,28 @@ export const instanceVerbs: Verbs = {
   'starts-work': forEachHost('HOST…', 'instances can start there again', ({ faults }, { name }) =>
     faults.startsFail.delete(name),
   ),
+  locks: {
+    usage: 'none|nfs3|nfs4|rbd-weak-key',
+    description:
+      "a dead host's locks stay: on sharedfile disks until it boots (nfs3) or for 90 s (nfs4), on rbd disks for good",
+    act: ({ ganeti }, [kind]) => {
+      ganeti.faults.locks = parseChoice(kind, ['none', 'nfs3', 'nfs4', 'rbd-weak-key']);
+    },
+  },
+  'lock-disk': {
+    usage: 'INSTANCE [HOST]',
+    description:
+      'a process on this host that Ganeti does not know locks its disk file; with no host, the lock ends',
+    act: ({ world, ganeti }, [name, hostName]) => {
+      const instance = findInstance(ganeti, name);
+      ganeti.faults.heldLocks ??= new Map();
+      ganeti.faults.heldLocks.delete(instance);
+      if (hostName === undefined) return;
+
+      const host = parseHostArgument(world, hostName);
+      ganeti.faults.heldLocks.set(instance, { host, boot: host.boot });
+    },
+  },
   'take-away': partVerb(
     'removes this resource from the hosts; queries cannot detect the loss of the last two',
     'add',

@@ -10,6 +10,7 @@ import {
 } from '../../../../src/repair/facts.ts';
 import { orderStartsAndFailovers } from '../../../../src/repair/rules/failover-order.ts';
 import { explainObsoleteRepairJob } from '../../../../src/repair/rules/jobs.ts';
+import { listInstanceProblems } from '../../../../src/repair/rules/problems.ts';
 import { permissionContextWith } from '../../permissions/contexts.ts';
 import { clusterOf, INSTANCE_STATES, instance, job, NOW, P, plans, withNode } from '../small-cluster.ts';
 
@@ -259,5 +260,31 @@ describe('a repair whose starts have failed for minutes', () => {
     for (const state of [INSTANCE_STATES.running, INSTANCE_STATES.busy, INSTANCE_STATES.unknown]) {
       assert.equal(planOf(crashed(jobs, { observed: { ...DOWN, state } })).state, 'pending', state.kind);
     }
+  });
+});
+
+describe('a start that has met a lock', () => {
+  const LOCKED = { ...FAILED, error: 'no lock', lock: { kind: 'file', node: 'h1.lab.test' } } as const;
+  const locked = (given: Partial<RepairJob>, rest: Partial<RepairInstance> = {}): RepairFacts =>
+    crashed([{ ...LOCKED, ...given }], { failedStart: job(1, { ...LOCKED, ...given }), ...rest });
+
+  it('is repeated on the same node, when the lock ends or after two minutes', () => {
+    assert.equal(next(locked(ago(100))), 'retry-later');
+    assert.equal(next(locked({ ...ago(1), hasLockEnded: true })), 'start');
+    assert.equal(next(locked(ago(121))), 'start');
+    assert.equal(next(locked({ ...ago(121), lock: { kind: 'unknown' } })), 'start');
+  });
+
+  it("moves nowhere at once while QEMU's log is unread", () => {
+    assert.equal(next(crashed([{ ...FAILED, ...ago(1), unreadQemuLogMs: 1 }])), 'retry-later');
+  });
+
+  it('stays reported during the next attempt, but not in public', () => {
+    const state = { kind: 'busy', because: 'job 2 works on it', job: 2, isAbsent: true } as const;
+    const facts = locked({}, { observed: { ...DOWN, state } });
+    const [problem] = listInstanceProblems(plans(facts).web1 ?? assert.fail(), facts);
+
+    assert.match(problem?.text ?? '', /locked by the dead node h1.lab.test, so job 1 failed \(no lock\)/);
+    assert.equal(problem?.isPublic, undefined);
   });
 });
