@@ -2,7 +2,7 @@
 
 import { mapDiskFiles } from '../ganeti/guest-config.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
-import type { NodedEndpoint } from '../ganeti/noded.ts';
+import { type NodedEndpoint, SLOW_CALL_TIMEOUT_MS } from '../ganeti/noded.ts';
 import { findLockKind, findQemuCause } from '../ganeti/start-errors.ts';
 import { toNodedEndpoint } from '../instances/ask-nodes.ts';
 import type { InstancesSnapshot } from '../instances/observe.ts';
@@ -12,6 +12,9 @@ import type { FailedStartMemory, RepairFacts, RepairInstance, RepairJob } from '
 import { identifyDiskLock } from './rules/disk-locks.ts';
 import { isStartOrFailover } from './rules/jobs.ts';
 import { readRepairTagState } from './tags.ts';
+
+/** How long a node may take to answer while other guests may be waiting for the same repair pass. */
+const HURRIED_ANSWER_MS = 4_000;
 
 interface FailedStart {
   readonly instance: RepairInstance;
@@ -35,9 +38,12 @@ export async function explainFailedStarts(
   );
   if (starts.length === 0) return facts;
 
+  const absent = facts.instances.filter(isMissing);
+  const timeoutMs = absent.length > starts.length ? HURRIED_ANSWER_MS : SLOW_CALL_TIMEOUT_MS;
+
   const recalled = starts.map((start) => ({ ...start, job: memory?.recall(start.job) ?? start.job }));
-  const withCauses = await addCauses(recalled, snapshot);
-  const withUsers = await addDiskUsers(withCauses, snapshot);
+  const withCauses = await addCauses(recalled, snapshot, timeoutMs);
+  const withUsers = await addDiskUsers(withCauses, snapshot, timeoutMs);
 
   const byJob = new Map<RepairJob, RepairJob>();
   const byInstance = new Map<RepairInstance, RepairInstance>();
@@ -64,8 +70,12 @@ function isAbsentEverywhere(instance: string, { answers }: InstancesSnapshot): b
   );
 }
 
+function isMissing({ adminState, observed }: RepairInstance): boolean {
+  return adminState === 'up' && isGuestAbsent(observed.state);
+}
+
 function findFailedStart(instance: RepairInstance, jobs: readonly RepairJob[] = []): FailedStart | undefined {
-  if (instance.adminState !== 'up' || !isGuestAbsent(instance.observed.state)) return undefined;
+  if (!isMissing(instance)) return undefined;
 
   const { active } = readRepairTagState(instance.tags);
   if (active === undefined) return undefined;
@@ -83,21 +93,19 @@ function findFailedStart(instance: RepairInstance, jobs: readonly RepairJob[] = 
   return job === undefined || job.status === 'success' ? undefined : { instance, attempts, loaded: job, job };
 }
 
-/** How long a node may take to answer. Other guests may be waiting for the same repair pass. */
-const ANSWER_MS = 4_000;
-
 /** Returns the endpoint of a node, unless it has already failed to answer in this pass. */
 function findEndpoint({ access, answers }: InstancesSnapshot, name: string): NodedEndpoint | undefined {
   const node = access?.config.nodes.get(name);
   if (access === undefined || node === undefined || answers.get(name)?.kind !== 'answered') return undefined;
 
-  return { ...toNodedEndpoint(access, node), timeoutMs: ANSWER_MS };
+  return toNodedEndpoint(access, node);
 }
 
 /** Replaces the errors of the starts in which QEMU has ended with the end of its log. */
 async function addCauses(
   starts: readonly FailedStart[],
   snapshot: InstancesSnapshot,
+  timeoutMs: number,
 ): Promise<readonly FailedStart[]> {
   const byNode = Map.groupBy(starts, ({ instance, job }) => job.node ?? instance.primary);
 
@@ -108,7 +116,7 @@ async function addCauses(
     const noded = findEndpoint(snapshot, node);
     if (noded === undefined || instances.length === 0) return own;
 
-    const answer = await askGuestsHook(noded, { kind: 'read-qemu-logs', instances });
+    const answer = await askGuestsHook({ ...noded, timeoutMs }, { kind: 'read-qemu-logs', instances });
     if (answer.kind === 'failed') return own;
 
     const nowMs = snapshot.access?.env.clock.now() ?? 0;
@@ -127,6 +135,7 @@ async function addCauses(
 async function addDiskUsers(
   starts: readonly FailedStart[],
   snapshot: InstancesSnapshot,
+  timeoutMs: number,
 ): Promise<readonly FailedStart[]> {
   const locked = starts.filter(
     ({ job }) => findLockKind(job.error ?? '') === 'file' && job.isDiskInUse === undefined,
@@ -139,7 +148,7 @@ async function addDiskUsers(
   );
   const endpoints = [...snapshot.answers.keys()].flatMap((node) => findEndpoint(snapshot, node) ?? []);
   const answers = await Promise.all(
-    endpoints.map((noded) => askGuestsHook(noded, { kind: 'find-used-disks', disks })),
+    endpoints.map((noded) => askGuestsHook({ ...noded, timeoutMs }, { kind: 'find-used-disks', disks })),
   );
   if (answers.some(({ kind }) => kind === 'failed')) return starts;
 

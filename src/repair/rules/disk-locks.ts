@@ -3,14 +3,14 @@
 import { findLockKind } from '../../ganeti/start-errors.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { listTagsObsoleteOnReturnToNode } from '../../state/former-node-tags.ts';
-import type { DiskLock, RepairFacts, RepairInstance, RepairJob } from '../facts.ts';
+import type { DiskLock, RepairFacts, RepairInstance, RepairJob, RepairNode } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
 
 /** What is needed, besides the error of a start, to tell who holds a lock. */
 export interface DiskLockFacts extends Pick<RepairFacts, 'nodes'> {
   readonly instance: Pick<RepairInstance, 'tags'>;
   /** The starts and failovers of the pending repair. */
-  readonly attempts: readonly Pick<RepairJob, 'status'>[];
+  readonly attempts: readonly Pick<RepairJob, 'status' | 'node'>[];
   /** Whether each node is dead, or has reported that none of its processes uses the disks. */
   readonly isUnused: boolean;
 }
@@ -26,18 +26,25 @@ export function identifyDiskLock(cause: string, facts: DiskLockFacts): DiskLock 
   const kind = findLockKind(cause);
   if (kind === undefined) return undefined;
 
-  const { instance, attempts, nodes, isUnused } = facts;
+  const { instance, attempts, isUnused } = facts;
   const type = readRepairTagState(instance.tags).active?.type;
   const hasDiedWithNode = type === 'failover' && attempts.every(({ status }) => status !== 'success');
-  const lastLeft = [...nodes.values()].find(
-    ({ name }) => listTagsObsoleteOnReturnToNode(instance.tags, name).length === 1,
-  );
-  const holder = hasDiedWithNode ? lastLeft : undefined;
+  const holder = hasDiedWithNode ? findLastHost(facts) : undefined;
 
   // A living client of Ceph hands its lock over on request, and the lock of a dead one outlasts a reboot.
   if (kind === 'rbd') return holder && { kind, node: holder.name, isNodeDead: holder.state === 'dead' };
 
   return holder?.state === 'dead' && isUnused ? { kind, node: holder.name } : { kind: 'unknown' };
+}
+
+/** Returns the failed node that the instance has left last, apart from those where it has only failed to start. */
+function findLastHost({ instance, attempts, nodes }: DiskLockFacts): RepairNode | undefined {
+  const countMovesSince = ({ name }: RepairNode): number =>
+    listTagsObsoleteOnReturnToNode(instance.tags, name).length;
+
+  return [...nodes.values()]
+    .filter((node) => countMovesSince(node) > 0 && attempts.every((job) => job.node !== node.name))
+    .toSorted((left, right) => countMovesSince(left) - countMovesSince(right))[0];
 }
 
 /** Returns a clause that says who locks the disk of an instance. */

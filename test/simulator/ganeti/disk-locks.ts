@@ -1,7 +1,6 @@
 // The locks on shared disks that outlive their node, and how starts fail because of them.
 
 import type { InstanceEntry } from './config.ts';
-import { SHARED_DIR } from './config-file.ts';
 import type { Ganeti, GanetiHost, Operation } from './state.ts';
 
 /** The lease of Linux's NFSv4 server. */
@@ -53,7 +52,7 @@ export function logRefusedMap({ log }: Operation, node: string): void {
 export function failOnLockedFile({ host }: GanetiHost, name: string): string {
   host.disk.write(
     `/var/log/ganeti/kvm/${name}.log`,
-    `kvm: -device virtio-blk-pci,id=disk-0: Failed to get "write" lock\nIs another process using the image [${SHARED_DIR}/${name}/disk0]?\n`,
+    `qemu-system-x86_64: -device virtio-blk-pci,id=disk-0: Failed to get "write" lock\nIs another process using the image [/var/run/ganeti/instance-disks/${name}:0]?\n`,
   );
   return `Failed to start instance ${name}: exited with exit code 1 ()`;
 }

@@ -17,7 +17,8 @@ const CEPH_ERRORS: Readonly<Record<string, CephPoolReport['errors']>> = {
 };
 
 function getClient({ faults }: Ganeti, node: string): string {
-  return faults.storageClients?.get(node) ?? 'good';
+  const byLocks = { none: 'good', nfs4: 'good', nfs3: 'nfs3', 'rbd-weak-key': 'weak-key' };
+  return faults.storageClients?.get(node) ?? byLocks[faults.locks ?? 'none'];
 }
 
 /** Returns a node's report on paths in the shared folder. */

@@ -24,6 +24,12 @@ describe('a lock on a disk', () => {
     assert.deepEqual(identifyDiskLock(RBD, FACTS), { kind: 'rbd', node: NODE, isNodeDead: true });
   });
 
+  it('does not belong to a target that has died before the guest ran there', () => {
+    const instance = { tags: [FROM, 'ocf:repair:from:2:h4.lab.test', PENDING] };
+    const attempts = [{ status: 'failed', node: 'h4.lab.test' }] as const;
+    assert.deepEqual(identifyDiskLock(FILE, { ...FACTS, instance, attempts }), { kind: 'file', node: NODE });
+  });
+
   const doubts: Record<string, Partial<DiskLockFacts>> = {
     'a living node may use the disk': { isUnused: false },
     'the node is up again': RETURNED,
