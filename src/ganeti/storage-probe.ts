@@ -1,4 +1,4 @@
-// Examines this node's shared storage through agents/storage-probe. No other code may access that storage,
+// Examines this node's shared storage through agents/storage-probe. The probe is a separate program,
 // because a system call on a hanging mount would block the whole process.
 
 import * as v from 'valibot';
