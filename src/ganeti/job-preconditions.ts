@@ -114,8 +114,8 @@ export function failOverIfPrimaryUnchanged(
  * Builds two opcodes that fail an instance over from an offline node: change its primary node, then start it.
  * Throws InvalidNameInOpcodeError.
  *
- * This is cheaper than Ganeti's own failover, which keeps the offline node locked until the instance has
- * started.
+ * Ganeti's own failover keeps both nodes locked until the instance has started. Here only the first opcode
+ * locks nodes, and it does not touch the storage. A start locks just its instance (LUInstanceStartup).
  *
  * If the job is interrupted between the opcodes, the admin state is still `up`. The instance is then
  * restarted like any crashed guest.

@@ -1,6 +1,6 @@
 // Finds in Ganeti's configuration the disks whose locks can outlive a dead node.
 
-import type { GanetiConfig, StoredInstance } from './config.ts';
+import type { GanetiConfig, StoredDisk, StoredInstance } from './config.ts';
 
 /** Where a disk on shared storage is kept. */
 export type SharedDisk =
@@ -34,16 +34,18 @@ export function listSharedDisks(config: GanetiConfig): SharedDisks {
   return { byInstance, poolsByNode };
 }
 
-function listDisksOf(
-  { cluster, nodegroups, disks }: GanetiConfig,
-  instance: StoredInstance,
-  group: string,
-): readonly SharedDisk[] {
-  // A disk overrides its node group, and the group the cluster (lib/rpc/node.py, AnnotateDiskParams).
+/**
+ * Returns the Ceph pool of an `rbd` disk. A disk overrides its node group, and the group the cluster
+ * (lib/rpc/node.py, AnnotateDiskParams).
+ */
+export function findCephPool({ cluster, nodegroups }: GanetiConfig, disk: StoredDisk, group: string): string {
   const groupPool = nodegroups[group]?.diskparams?.rbd?.pool ?? cluster.diskparams?.rbd?.pool ?? 'rbd';
+  return String(disk.params?.pool ?? groupPool);
+}
 
+function listDisksOf(config: GanetiConfig, instance: StoredInstance, group: string): readonly SharedDisk[] {
   return instance.disks.flatMap((uuid): SharedDisk[] => {
-    const disk = disks().get(uuid);
+    const disk = config.disks().get(uuid);
     const [driver, path] = disk?.logical_id ?? [];
 
     switch (disk?.dev_type) {
@@ -51,7 +53,7 @@ function listDisksOf(
         // Only QEMU locks its image files.
         return instance.hypervisor === 'kvm' ? [{ kind: 'file', path: String(path) }] : [];
       case 'rbd':
-        return [{ kind: 'rbd', pool: String(disk.params?.pool ?? groupPool) }];
+        return [{ kind: 'rbd', pool: findCephPool(config, disk, group) }];
       case 'ext':
         return [{ kind: 'ext', provider: String(driver) }];
       default:

@@ -177,6 +177,7 @@ async function planMirrorJobs(
   const moves = await queryJobsByInstanceAndOpcode(call, standAlone, [
     'INSTANCE_MIGRATE',
     'INSTANCE_FAILOVER',
+    'INSTANCE_SET_PARAMS',
   ]);
   const movesOf = groupJobsByInstance(moves);
 

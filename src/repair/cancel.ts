@@ -1,16 +1,17 @@
-// Cancels waiting repair jobs that are obsolete.
+// Cancels waiting repair jobs that are obsolete, or stuck behind a start that hangs.
 
 import type { Env } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { cancelOwnJob } from '../permissions/queue.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import type { RepairFacts } from './facts.ts';
+import { explainJobBehindHangingStorage, findHangingStorage } from './rules/hanging-storage.ts';
 import { explainObsoleteRepairJob, isUnfinishedRepairJob } from './rules/jobs.ts';
 
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 
 /**
- * Cancels the repair jobs that still wait in Ganeti's queue but must no longer run.
+ * Cancels the repair jobs that still wait in Ganeti's queue but must no longer run, or must be replaced.
  *
  * If the failed node is back, for example, a failover would run the instance twice, and a reinstallation
  * would destroy its last copy. A job that cannot be canceled has already started.
@@ -24,21 +25,26 @@ export async function cancelObsoleteRepairJobs(
 ): Promise<readonly CancelEvent[]> {
   const { jobs, instances } = facts;
   const canceled: CancelEvent[] = [];
+  const hanging = findHangingStorage(facts);
 
-  for (const job of jobs) {
-    const isWaitingRepair = isUnfinishedRepairJob(job) && job.untouched === true;
-    if (!isWaitingRepair) continue;
-
+  // Begin with the newest job, because canceling a job releases those that depend on it.
+  for (const job of jobs.filter(isUnfinishedRepairJob).sort((left, right) => right.id - left.id)) {
     const instance = instances.find(({ name }) => job.instances.includes(name));
     if (instance === undefined) continue;
 
-    const text = explainObsoleteRepairJob(job, instance, facts);
+    const whyObsolete = job.untouched === true ? explainObsoleteRepairJob(job, instance, facts) : undefined;
+    const text = whyObsolete ?? explainJobBehindHangingStorage(job, instance, hanging);
     if (text === undefined) continue;
 
+    // A job of several instances is listed once for each of them.
+    const isCanceled = canceled.some((event) => event.job === job.id && event.done);
+    const { done, message } = isCanceled
+      ? { done: true, message: '' }
+      : await cancelOwnJob(call, env, job.id);
     const { name } = instance;
-    const { done, message } = await cancelOwnJob(call, env, job.id);
     const outcome = done ? 'was cancelled' : `could not be cancelled (${message})`;
-    env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${outcome}: ${text}`);
+    const code = whyObsolete === undefined ? '' : 'GNH402 ';
+    env.log('warning', `${code}${name}: job ${job.id} (${job.step ?? 'repair'}) ${outcome}: ${text}`);
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
   }
   return canceled;

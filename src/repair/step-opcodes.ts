@@ -22,7 +22,7 @@ import {
   withReasonTrailEntry,
 } from '../ganeti/opcodes.ts';
 import { breaksInstancePolicy } from '../placement/rules/broken-rules.ts';
-import type { RepairAction, RepairConcurrencyLimits, RepairFacts, RepairInstance } from './facts.ts';
+import type { RepairAction, RepairFacts, RepairInstance } from './facts.ts';
 import { getStorageKind } from './rules/diagnose.ts';
 import { isStartOrFailover } from './rules/jobs.ts';
 import { permitsRepairType } from './rules/policy.ts';
@@ -34,6 +34,8 @@ interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits'> {
    * run in parallel.
    */
   readonly isInSteps?: boolean;
+  /** The hanging storage whose starts the job must not wait for. */
+  readonly bypassed?: readonly string[];
 }
 
 /**
@@ -52,7 +54,7 @@ export function buildStepOpcodes(
   // All failovers and starts are submitted at once, so they carry rate limits with which Ganeti caps how many
   // run in parallel.
   if (isStartOrFailover(step)) {
-    why.limits = buildRateLimits(findRepairTargetNode(action, instance), context.limits);
+    why.limits = buildRateLimits(findRepairTargetNode(action, instance), context);
   }
 
   const target = action.target ?? instance.secondary;
@@ -77,13 +79,19 @@ export function findRepairTargetNode(
   return template === 'drbd' && (step === 'failover' || step === 'migrate') ? secondary : target;
 }
 
-/** Returns Ganeti's rate limits for a failover or start: one for the cluster, and one for the target node. */
+/**
+ * Returns Ganeti's rate limits for a failover or start: one for the cluster, and one for the target node.
+ *
+ * Hanging starts may have used up these limits, so the jobs that bypass them are counted under another name.
+ * Each hanging storage halves the cluster's limit, because its jobs also keep their slots in Ganeti's queue.
+ */
 function buildRateLimits(
   target: string | undefined,
-  limits: RepairConcurrencyLimits,
+  { limits, bypassed = [] }: StepContext,
 ): Readonly<Record<string, number>> {
-  const rateLimits: Record<string, number> = { 'gnt-ha failovers': limits.cluster };
-  if (target !== undefined) rateLimits[`gnt-ha failovers to ${target}`] = limits.node;
+  const name = ['gnt-ha failovers', ...bypassed].join(' past ');
+  const rateLimits = { [name]: Math.max(1, Math.floor(limits.cluster / 2 ** bypassed.length)) };
+  if (target !== undefined) rateLimits[`${name} to ${target}`] = limits.node;
   return rateLimits;
 }
 

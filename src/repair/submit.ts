@@ -36,6 +36,13 @@ import {
   hasOngoingStartsOrFailovers,
   orderStartsAndFailovers,
 } from './rules/failover-order.ts';
+import {
+  findHangingStorage,
+  formatBypassReason,
+  type HangingStorage,
+  listBypassedStorage,
+  nameStorage,
+} from './rules/hanging-storage.ts';
 import { formatRepairReasonTrailSource, formatTargetNodeReason, isStartOrFailover } from './rules/jobs.ts';
 import { getRepairStepPermissionContext } from './rules/permission.ts';
 import { addTagsForNodeReadmission } from './rules/readmission-tags.ts';
@@ -80,6 +87,9 @@ interface PlanSubmission extends SubmitOptions {
   readonly call: LuxiCall;
   readonly env: Pick<Env, 'clock'>;
   readonly facts: RepairFacts;
+  readonly hanging: HangingStorage;
+  /** The name of the storage that each planned step uses. */
+  readonly storageByInstance: ReadonlyMap<string, string>;
   /** The results so far, to which `submitInBatches` appends. */
   readonly results: SubmissionResult[];
 }
@@ -108,8 +118,10 @@ export async function submitRepairPlanJobs(
 ): Promise<readonly SubmissionResult[]> {
   const { isUnattended = false } = options;
   const results: SubmissionResult[] = [];
-  const submission = { ...options, call, env, facts, results };
   const steps = listPlannedSteps(facts, plan, isUnattended);
+  const storageByInstance = new Map(steps.map((step) => [step.instance.name, nameStorageOfStep(step)]));
+  const hanging = findHangingStorage(facts);
+  const submission = { ...options, call, env, facts, hanging, storageByInstance, results };
   const urgentSteps = steps.filter(({ action }) => isStartOrFailover(action.step));
 
   const stepsOfUpInstances = urgentSteps.filter(({ instance }) => instance.adminState === 'up');
@@ -147,80 +159,41 @@ export async function submitRepairPlanJobs(
  * @returns Whether all of them were sent to luxid and answered. If not, a later pass has to continue.
  */
 async function submitUrgent(submission: PlanSubmission, steps: readonly PlannedStep[]): Promise<boolean> {
-  for (const priorityClass of orderStartsAndFailovers(steps, submission.facts)) {
-    const isComplete = await submitPriorityClass(submission, priorityClass);
+  const priorityClasses = orderStartsAndFailovers(steps, submission.facts);
 
-    // Stop if some jobs of this priority are left for the next repair pass, so that lower priorities do not
-    // overtake them.
-    if (!isComplete) return false;
+  for (const priorityClass of priorityClasses) {
+    const hasLuxidAnswered = await submitPriorityClass(submission, priorityClass);
+    const mustLowerPrioritiesWait = submission.isUnattended && priorityClass.isHeldAwaited;
+    if (!hasLuxidAnswered || mustLowerPrioritiesWait) return false;
   }
-  return true;
+  return !submission.isUnattended || priorityClasses.every(({ held }) => held.length === 0);
 }
 
-/** Submits the starts and failovers of one priority, and returns whether none is left for a later pass. */
-async function submitPriorityClass(
+/** Submits the starts and failovers of one priority, and returns whether luxid has answered. */
+function submitPriorityClass(
   submission: PlanSubmission,
   { after, plain, inSteps, held }: FailoverPriorityGroup<PlannedStep>,
 ): Promise<boolean> {
-  const higherJobIds = [...after, ...listJobIds(submission.results)];
-
-  // Submit the starts and ordinary failovers first. Each parallel failover needs the job ID of an ordinary
-  // one as its dependency.
-  const plainRequests = plain
-    .map((step) => requestStepJob(submission, step, higherJobIds))
-    .flatMap((request) => splitIfContended(request, submission.facts));
-  const hasLuxidAnswered = await submitInBatches(submission, plainRequests);
-  if (!hasLuxidAnswered) return false;
-
-  const hasSubmittedFollowers = await submitFollowers(submission, inSteps, higherJobIds);
-  if (!hasSubmittedFollowers) return false;
-
-  // The failovers in `held` cannot run in parallel until DRBD has noticed the death of its peer. The daemon
-  // leaves them to a later repair pass, while `gnt-ha repair` submits them now as ordinary failovers.
-  if (submission.isUnattended && held.length > 0) return false;
-
-  const heldRequests = held.map((step) => requestStepJob(submission, step, higherJobIds));
-  return await submitInBatches(submission, heldRequests);
-}
-
-/**
- * Submits the parallel failovers (see `failOverByChangingPrimary`) of one priority, and returns whether none is left
- * for a later repair pass.
- */
-async function submitFollowers(
-  submission: PlanSubmission,
-  followers: FailoverPriorityGroup<PlannedStep>['inSteps'],
-  higherJobIds: readonly number[],
-): Promise<boolean> {
   const { facts, results, isUnattended } = submission;
-  const leaders = new Map(followers.map(({ step, leader }) => [step, leader]));
-  const requestFollower = (step: PlannedStep): JobRequest => {
-    const leader = leaders.get(step);
-    const leaderResults = leader ? results.filter(({ on }) => on.name === leader.instance.name) : [];
-    const after = [...higherJobIds, ...listJobIds(leaderResults)];
-    return requestStepJob(submission, { ...step, isInSteps: true }, after);
-  };
+  const higherJobIds = [...after, ...listJobIds(results)];
+  const request = (step: PlannedStep): JobRequest => requestStepJob(submission, step, higherJobIds);
 
   // Failovers can share a job if they write no tags, leave the same node and have an equal `permissionContext`.
-  const jobs = batchFailoversIntoJobs([...leaders.keys()], facts.limits, (step) => {
-    const { writesTags, permissionContext } = requestFollower(step);
+  const jobs = batchFailoversIntoJobs(inSteps, facts.limits, (step) => {
+    const { writesTags, permissionContext } = request(step);
     return writesTags ? undefined : JSON.stringify([step.instance.primary, permissionContext]);
   });
+  const splitRequests = jobs.flatMap((job) =>
+    job.map((step) => ({ ...request({ ...step, isInSteps: true }), shares: job })),
+  );
 
-  // Submitting many jobs would delay the first failover from a dead node. The daemon therefore submits only
-  // `maxJobs` now, and the rest in its next repair pass.
-  //
-  // Jobs with several instances get twice the limit. They keep the master so busy that the next pass may time
-  // out.
-  // Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
-  const hasNewLeader = followers.some(({ leader }) => leader !== undefined);
-  const hasSharedJobs = jobs.length < followers.length;
-  const maxJobs = hasSharedJobs ? 2 * JOBS_PER_CALL : JOBS_PER_CALL;
-  const dueJobs = isUnattended && hasNewLeader ? jobs.slice(0, maxJobs) : jobs;
-
-  const requests = dueJobs.flatMap((job) => job.map((step) => ({ ...requestFollower(step), shares: job })));
-  const hasLuxidAnswered = await submitInBatches(submission, requests);
-  return hasLuxidAnswered && dueJobs.length === jobs.length;
+  // The daemon leaves `held` to a later repair pass, while `gnt-ha repair` submits ordinary failovers now.
+  const plainSteps = isUnattended ? plain : [...plain, ...held];
+  const requests = [...splitRequests, ...plainSteps.map(request)];
+  return submitInBatches(
+    submission,
+    requests.flatMap((jobRequest) => splitIfContended(jobRequest, facts)),
+  );
 }
 
 /**
@@ -351,7 +324,7 @@ function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly 
   if (!isContended || !request.writesTags) return [request];
 
   return [
-    { ...request, of: { on }, ops: () => splitOpcodes(request.ops()).tags },
+    { ...request, of: { on }, shares: {}, ops: () => splitOpcodes(request.ops()).tags },
     { ...request, ops: () => splitOpcodes(request.ops()).step },
   ];
 }
@@ -405,11 +378,16 @@ function listPlannedSteps(
 /**
  * Returns the request for the job of one repair step.
  *
- * @param after The jobs that must have ended first, with any result.
+ * @param earlier The jobs that must have ended first, with any result, unless they hang on other storage.
  */
-function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: readonly number[]): JobRequest {
+function requestStepJob(
+  submission: PlanSubmission,
+  step: PlannedStep,
+  earlier: readonly number[],
+): JobRequest {
   const { instance, action, tags, deferred, because, isInSteps = false } = step;
   const { facts } = submission;
+  const { after, bypassed } = avoidHangingStorage(submission, step, earlier);
   const on = { object: 'instance', name: instance.name } as const;
   const why = toJobReason(submission, action.pending.id, because);
   const nodes = [instance.primary, instance.secondary ?? '']
@@ -427,10 +405,14 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
   const buildOpcodes = (): readonly Opcode[] => {
     const ops = [
       ...changeTags(toTagTarget(on), tags, why),
-      ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps }),
+      ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps, bypassed }),
     ];
 
-    const reasons = [...incidentIds, ...encodeTagChangeForReasonTrail(deferred)];
+    const reasons = [
+      ...incidentIds,
+      ...encodeTagChangeForReasonTrail(deferred),
+      ...bypassed.map(formatBypassReason),
+    ];
     const chosenNode = findRepairTargetNode(action, instance);
     if (chosenNode !== undefined) reasons.push(formatTargetNodeReason(chosenNode));
 
@@ -443,6 +425,30 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: buildOpcodes,
   };
+}
+
+/** Returns the jobs for which a step waits, and the hanging storage whose jobs it bypasses. */
+function avoidHangingStorage(
+  { hanging, results, storageByInstance }: PlanSubmission,
+  step: PlannedStep,
+  earlier: readonly number[],
+): { readonly after: readonly number[]; readonly bypassed: readonly string[] } {
+  const listJobsOn = (name: string): readonly number[] => [
+    ...(hanging.get(name) ?? []),
+    ...listJobIds(results.filter(({ on }) => storageByInstance.get(on.name) === name)),
+  ];
+  const storage = nameStorageOfStep(step);
+  const bypassed = listBypassedStorage(storage, hanging);
+  const bypassedJobs = bypassed.flatMap(listJobsOn);
+  const after = earlier.filter((id) => !bypassedJobs.includes(id));
+  if (step.instance.adminState === 'up') return { after, bypassed };
+
+  // A stopped instance waits for as long as its storage hangs. Its failover could hang with two nodes locked.
+  return { after: [...new Set([...after, ...(hanging.get(storage) ?? [])])], bypassed };
+}
+
+function nameStorageOfStep({ instance, action }: PlannedStep): string {
+  return nameStorage(instance, findRepairTargetNode(action, instance));
 }
 
 /**

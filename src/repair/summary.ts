@@ -203,6 +203,9 @@ const PAUSED_INTERVAL_MS = 20_000;
 /** The time between passes while a repair waits for a node, or for resources that other repairs may free. */
 const RESOURCES_INTERVAL_MS = 60_000;
 
+/** The time between repair passes while a failover waits for DRBD, whose changes trigger no pass. */
+const DRBD_INTERVAL_MS = 1_000;
+
 const MAX_INTERVAL_MS = 300_000;
 
 /** Returns the milliseconds after which the next pass is due even if nothing changes. */
@@ -210,6 +213,7 @@ export function computeNextPassDelayMs(
   state: Pick<RepairState, 'open' | 'waits' | 'atMs'>,
   pass: RepairPassReport | undefined,
 ): number {
+  if (pass?.failures.length === 0 && pass.plan.instances.some(isWaitingForDrbd)) return DRBD_INTERVAL_MS;
   if (state.open) {
     return pass !== undefined && hasFailoverBacklog(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
   }
@@ -221,6 +225,11 @@ export function computeNextPassDelayMs(
     .filter((ms) => ms > 0);
   const intervalsMs = new Set(pass?.plan.instances.map(chooseIntervalMs));
   return Math.min(MAX_INTERVAL_MS, ...intervalsMs, ...untilOverdueMs);
+}
+
+/** Whether an instance is due for its failover, but DRBD has not noticed the death of the primary node. */
+function isWaitingForDrbd({ action, subject }: InstanceRepairPlan): boolean {
+  return action.kind === 'repair' && subject.observed.isSecondaryConnected === true;
 }
 
 /** Returns the milliseconds after which a repair pass should look at this instance again. */

@@ -30,7 +30,7 @@ describe('each instance runs once, knows where it came from, and has its result'
   for (const [title, fault] of Object.entries(FAULTS)) {
     it(`if ${title} at any moment of failovers side by side`, async () => {
       for (const delayMs of DELAYS_MS) {
-        const trigger = `when ${delayMs}ms INSTANCE_FAILOVER then ${fault}`;
+        const trigger = `when ${delayMs}ms INSTANCE_SET_PARAMS then ${fault}`;
         const commands = `0s drbd-notices-after 16s\n0s ${trigger}\n10s power-off h5\n7m end\n`;
         const schedule = { cluster: CLUSTER, commands };
         const checked = await checkSchedule(schedule);

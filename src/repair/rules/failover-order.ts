@@ -1,6 +1,6 @@
 // Decides in which order the failovers and starts of a repair pass run, and which failovers run in parallel.
 
-import { findUnmetRequirement } from '../../ganeti/node-requirements.ts';
+import { findUnmetRequirement, hasAnsweredForInstance } from '../../ganeti/node-requirements.ts';
 import type {
   PlannedInstanceAction,
   RepairConcurrencyLimits,
@@ -9,6 +9,7 @@ import type {
   RepairJob,
 } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
+import { HANG_MS, nameStorage } from './hanging-storage.ts';
 import { isOwnStartOrFailoverJob, isUnfinishedRepairJob } from './jobs.ts';
 import { createRepairPriorityLookup } from './policy.ts';
 
@@ -26,25 +27,19 @@ export interface FailoverPriorityGroup<Step> {
   readonly after: readonly number[];
   /** The starts, and the failovers that use Ganeti's own opcode. */
   readonly plain: readonly Step[];
+  /** The failovers that are split into two opcodes (see `failOverByChangingPrimary`), and run in parallel. */
+  readonly inSteps: readonly Step[];
   /**
-   * The failovers that run in parallel. Each is split into two opcodes (see `failOverByChangingPrimary`).
-   *
-   * `leader` is the first failover from the same node. It is an ordinary Ganeti failover, and the others wait
-   * for it.
-   */
-  readonly inSteps: readonly { readonly step: Step; readonly leader: Step | undefined }[];
-  /**
-   * The failovers that cannot run in parallel yet, because DRBD has not noticed that the primary node is
-   * dead. The daemon submits them in a later repair pass. Instances of lower priority wait until then too.
+   * The failovers that cannot run in steps yet, because DRBD has not noticed that the primary node is dead.
+   * The daemon submits them in a later repair pass.
    */
   readonly held: readonly Step[];
+  /** Whether lower priorities still wait for `held`. They wait no longer than for a start that hangs. */
+  readonly isHeldAwaited: boolean;
 }
 
-/**
- * The minimum number of failovers from one node for which running them in parallel pays off. With fewer, the
- * extra checks of the target nodes take as much time as is saved.
- */
-const MIN_SIDE_BY_SIDE = 4;
+/** How long a failover waits for DRBD to notice a dead node. After that, Ganeti's own failover is tried. */
+const MAX_DRBD_WAIT_MS = 60_000;
 
 /**
  * How long less urgent repairs wait for starts and failovers that make no progress. Without this limit, one
@@ -70,7 +65,13 @@ export function orderStartsAndFailovers<Step extends UrgentStep>(
     // A DRBD instance can fail over only to its secondary node. If another job has locked that node, rank the
     // instance last, so that no other instance waits behind it.
     const isLocked = facts.nodes.get(instance.secondary ?? '')?.isLocked === true;
-    return instance.adminState === 'up' && !isLocked ? importanceOf(instance, undefined).priority : -1;
+
+    // Ganeti's own failover would keep the dead node locked for as long as the storage hangs.
+    // Scenario: `with-failover-hooks-a-file-server-fails-over-before-its-clients`.
+    const wouldHangWithLocks = facts.canFailOverInSteps !== true && hasHangingFile(instance, facts);
+    return instance.adminState === 'up' && !isLocked && !wouldHangWithLocks
+      ? importanceOf(instance, undefined).priority
+      : -1;
   };
 
   const earlierJobs = listRecentJobs(facts).map(({ id, instance }) => ({ id, rank: rankOf(instance) }));
@@ -83,32 +84,44 @@ export function orderStartsAndFailovers<Step extends UrgentStep>(
     });
 }
 
+/** Whether a node has found that one of the instance's files does not answer. */
+function hasHangingFile({ name }: RepairInstance, { survey }: RepairFacts): boolean {
+  if (survey === undefined) return false;
+  return [...survey.answers.keys()].some((node) => !hasAnsweredForInstance(survey, name, node));
+}
+
 function buildPriorityClass<Step extends UrgentStep>(
   steps: readonly Step[],
   after: readonly number[],
   facts: RepairFacts,
 ): FailoverPriorityGroup<Step> {
   const sorted = steps.toSorted((left, right) => Number(delaysOthers(left)) - Number(delaysOthers(right)));
-  const followers = findFollowers(sorted, facts);
-  const followerSteps = new Set(followers.map(({ step }) => step));
+  const splittable = new Set(sorted.filter((step) => canRunInSteps(step, facts)));
 
-  // Postpone a parallel failover while DRBD on the secondary node still reports the dead primary as
-  // connected. DRBD would refuse the promotion. An ordinary failover would not help: it would wait for DRBD
-  // too, and hold the dead node's lock meanwhile.
+  // Postpone a failover while DRBD on the secondary node still reports the dead primary as connected. DRBD
+  // would refuse the promotion. An ordinary failover would not help: it would wait for DRBD too, and hold the
+  // dead node's lock meanwhile.
   // Scenario: `failovers-of-drbd-run-side-by-side-when-drbd-has-noticed-the-death`.
   const isHeld = ({ instance }: Step): boolean => instance.observed.isSecondaryConnected === true;
+  const held = [...splittable].filter(isHeld);
 
   return {
     after,
-    plain: sorted.filter((step) => !followerSteps.has(step)),
-    inSteps: followers.filter(({ step }) => !isHeld(step)),
-    held: [...followerSteps].filter(isHeld),
+    plain: sorted.filter((step) => !splittable.has(step)),
+    inSteps: [...splittable].filter((step) => !isHeld(step)),
+    held,
+    isHeldAwaited: held.some(({ instance }) => measureOfflineMs(instance, facts) < HANG_MS),
   };
+}
+
+/** Returns how long ago the dead primary node of an instance was marked offline, or last changed. */
+function measureOfflineMs({ primary }: RepairInstance, { nodes, nowMs }: RepairFacts): number {
+  return Math.abs(nowMs - (nodes.get(primary)?.changedMs ?? nowMs));
 }
 
 /**
  * Whether a failover should run last among those of its priority, because it would hinder the others:
- * - A DRBD failover holds the dead node's lock longer than other failovers do.
+ * - A DRBD failover takes longer than other failovers do.
  * - A guest with a `memoryLimit` may take all free memory of its new node. The limit is applied only after
  *   the guest has started.
  */
@@ -163,47 +176,27 @@ function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly Recen
 }
 
 /**
- * Selects the failovers that run in parallel, each as a change of the primary node followed by a start.
+ * Whether a failover may be split into a change of the primary node and a start. Ganeti's own failover keeps
+ * both nodes locked while the start hangs, so it is used only if this function returns false.
  *
- * The first failover from each dead node (the leader) is not selected. It runs before the others as an
- * ordinary Ganeti failover, which is faster for a single instance.
+ * A split failover changes the primary node before Ganeti has checked the target. The repair planner checks
+ * it instead, so the target node must have answered. It need not have found the instance's files, because
+ * their storage may hang.
+ * Scenario: `a-file-server-on-the-dead-node-comes-back-and-then-its-clients`.
  */
-function findFollowers<Step extends UrgentStep>(
-  steps: readonly Step[],
-  facts: RepairFacts,
-): FailoverPriorityGroup<Step>['inSteps'] {
-  if (facts.canFailOverInSteps !== true || facts.limits.cluster < 2) return [];
-
-  const eligible = steps.filter((step) => canRunInSteps(step, facts));
-  const groups = [...Map.groupBy(eligible, ({ instance }) => instance.primary).values()];
-
-  const hasEarlierLeader =
-    facts.jobs.some((job) => isUnfinishedRepairJob(job) && job.step === 'failover') &&
-    hasOngoingStartsOrFailovers(facts);
-  if (hasEarlierLeader) return groups.flat().map((step) => ({ step, leader: undefined }));
-
-  return groups
-    .filter((group) => group.length >= MIN_SIDE_BY_SIDE)
-    .flatMap(([leader, ...others]) => others.map((step) => ({ step, leader })));
-}
-
-/**
- * Whether a failover may be split into a change of the primary node and a start.
- *
- * A split failover skips Ganeti's checks of the target node: flags, memory, instance policy and bridges. The
- * repair planner makes these checks instead, so the target node must have answered our queries.
- */
-function canRunInSteps({ instance, action }: UrgentStep, { nodes, survey }: RepairFacts): boolean {
+function canRunInSteps({ instance, action }: UrgentStep, facts: RepairFacts): boolean {
+  const { nodes, survey, freeResources, canFailOverInSteps } = facts;
+  const { mirror, isSecondaryConnected } = instance.observed;
   const isFailoverFromDeadNode = action.step === 'failover' && nodes.get(instance.primary)?.state === 'dead';
-  if (!isFailoverFromDeadNode || instance.adminState !== 'up' || instance.observed.mirror !== 'none') {
-    return false;
-  }
+  if (canFailOverInSteps !== true || !isFailoverFromDeadNode || instance.adminState !== 'up') return false;
+
+  const isDrbdOverdue =
+    isSecondaryConnected === true && measureOfflineMs(instance, facts) >= MAX_DRBD_WAIT_MS;
+  if (mirror !== 'none' || isDrbdOverdue) return false;
 
   const target = action.target ?? instance.secondary ?? '';
-  return (
-    survey?.answers.has(target) === true &&
-    findUnmetRequirement(survey, instance.name, target, false) === undefined
-  );
+  const hasTargetAnswered = freeResources?.has(target) === true || survey?.answers.has(target) === true;
+  return hasTargetAnswered && findUnmetRequirement(survey, instance.name, target, false) === undefined;
 }
 
 /**
@@ -216,7 +209,7 @@ const MAX_IN_ONE_JOB = 5;
  * Packs several failovers into each job (see src/ganeti/multi-instance-jobs.ts).
  *
  * This is done only if there are far more failovers than may run at once. Separate jobs would then wait for
- * each other anyway.
+ * each other anyway. The instances of a job have the same target node and the same storage.
  * Scenario: `many-failovers-share-a-few-jobs`.
  *
  * @param keyOf Returns equal keys for steps that may share a job, and undefined for a step that needs its
@@ -237,7 +230,7 @@ export function batchFailoversIntoJobs<Step extends UrgentStep>(
   const lastJobByKey = new Map<string, Step[]>();
   for (const step of steps) {
     const sharedKey = step.action.memoryLimit === undefined ? keyOf(step) : undefined;
-    const key = `${targetOf(step)} ${sharedKey ?? step.instance.name}`;
+    const key = `${targetOf(step)} ${nameStorage(step.instance)} ${sharedKey ?? step.instance.name}`;
 
     let job = lastJobByKey.get(key);
     if (job === undefined || job.length >= jobSize) {

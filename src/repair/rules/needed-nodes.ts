@@ -35,7 +35,9 @@ export function findNeededNodes(
   return {
     offline,
     possiblyUp: offline.filter((node) => nodes.get(node)?.state !== 'dead'),
-    isRecovering: absent.some(isBeingRecovered),
+    // Starts that hang keep no node off. Their file server may have its disks on that very node.
+    // Scenario: `starts-that-hang-do-not-keep-the-node-of-their-file-server-off`.
+    isRecovering: absent.some((plan) => isBeingRecovered(plan) && plan.hangingStorage === undefined),
     nodes: [...instanceByNode].map(([node, instance]) => ({ node, instance })),
   };
 }

@@ -35,6 +35,7 @@ import {
   hasOtherOnlineNode,
   indexOnlineNodesByNodeGroup,
 } from './diagnose.ts';
+import { findHangingStorage, nameStorage } from './hanging-storage.ts';
 import { indexJobs, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
 import { findWhyRepairStepIsForbidden } from './permission.ts';
 import { listNodesOfInstance, toPlacementFacts, toPlacementRequest } from './placement-requests.ts';
@@ -308,9 +309,14 @@ function countRunning(
 export function planRepairPass(facts: RepairFacts, newId: () => string): RepairPlan {
   const cases = decideCases(facts, newId);
   const scheduled = scheduleRepairs(cases, facts);
+  const hanging = findHangingStorage(facts);
   const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstanceRepairPlan => {
     const decision = scheduled[index] ?? decided;
-    return { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
+    const plan = { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
+
+    const storage = nameStorage(instance);
+    const isWaitingForStorage = instance.observed.state.kind === 'busy' && hanging.has(storage);
+    return isWaitingForStorage ? { ...plan, hangingStorage: storage } : plan;
   });
 
   return {

@@ -121,7 +121,7 @@ drill(
     await submitBackup(lab, master, 'archive');
     await waitForJob('BACKUP_EXPORT', 'running');
     await lab.kill(third);
-    await waitForJob('INSTANCE_FAILOVER', 'queued');
+    await waitForJob('INSTANCE_SET_PARAMS', 'queued');
     await waitForJob('NODE_SET_PARAMS', 'waiting');
     const firstPollSeconds = Date.now() / 1_000 + LUXID_POLL_SECONDS;
     await restartLuxidBy(lab, master, RESTART_LUXID, 'while the offline job waits');
@@ -130,7 +130,7 @@ drill(
     await waitForJob('NODE_SET_PARAMS', 'success');
     assert.notEqual(await client.waitUntilHeard('shop'), third);
     const offline = await findJob('NODE_SET_PARAMS');
-    const failover = await findJob('INSTANCE_FAILOVER');
+    const failover = await findJob('INSTANCE_SET_PARAMS');
     const seconds = Number(failover?.started) - Number(offline?.ended);
     t.diagnostic(`the failover started ${seconds.toFixed(0)} s after the offline job had ended`);
     assert.ok(Number(failover?.started) < firstPollSeconds, "the failover has waited for luxid's own poll");

@@ -23,7 +23,7 @@ drill(
     await waitUntilSettled(lab, client, ['db', ...WEBS], 300_000);
     const jobs = await lab.gntJobs(master);
     const [first, ...later] = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
-    assert.match(first?.summary ?? '', /FAILOVER\(db/);
+    assert.match(first?.summary ?? '', /SET_PARAMS\(db/);
     for (const { id, started = Number.POSITIVE_INFINITY } of later) {
       assert.ok(started >= (first?.ended ?? Number.NaN), `job ${id} began before db ran`);
     }
@@ -35,14 +35,14 @@ drill(
   },
 );
 
-/** Waits until the second of the web servers has left. The first one takes the plain way. */
+/** Waits until one of the web servers has a new primary node. */
 async function waitForNewPrimary(lab: Lab, master: string, dead: string): Promise<void> {
   const hasLeft = async (): Promise<true | NotYet> => {
     const configured = await listInstances(lab, master);
     const moved = WEBS.filter((name) => configured.get(name)?.host !== dead);
-    return moved.length > 1 || new NotYet(`moved: ${moved.join(' ')}`);
+    return moved.length > 0 || new NotYet(`moved: ${moved.join(' ')}`);
   };
-  await lab.waitFor('a new primary node for a second web server', hasLeft, 240_000);
+  await lab.waitFor('a new primary node for a web server', hasLeft, 240_000);
 }
 
 drill(

@@ -41,6 +41,7 @@ interface StoredInstance extends Omit<InstanceEntry, 'secondary_node' | 'memory'
 interface StoredDisk {
   readonly dev_type: string;
   readonly size: number;
+  readonly params: { readonly pool: string | undefined };
   /** The uuids of the nodes that have the disk. */
   readonly nodes: readonly (string | undefined)[];
   /** The disk's identity in its storage. For DRBD: both nodes, the port, both minors and the secret. */
@@ -71,7 +72,13 @@ function toFile(config: Configuration): ConfigFile {
     const meta = { ...volume, logical_id: [VOLUME_GROUP, `${toVolumeName(entry.name)}_meta`] };
     const identity =
       entry.disk_template === 'plain' ? volume : { dev_type: entry.disk_template, logical_id: id };
-    disks[disk] = { ...identity, size, nodes, children: secondary === undefined ? [] : [volume, meta] };
+    disks[disk] = {
+      ...identity,
+      params: { pool: entry.storage },
+      size,
+      nodes,
+      children: secondary === undefined ? [] : [volume, meta],
+    };
   }
 
   return { ...config, instances, disks };
@@ -84,9 +91,11 @@ function describeNeeds({ needs = [] }: InstanceEntry): Pick<StoredInstance, 'hvp
   };
 }
 
-function identifyDisk({ name, disk_template: template }: InstanceEntry): readonly string[] {
+function identifyDisk({ name, disk_template: template, storage }: InstanceEntry): readonly string[] {
   if (template === 'blockdev') return ['manual', `/dev/disk/by-id/${name}`];
-  return template === 'ext' ? [EXT_STORAGE_PROVIDER, name] : ['loop', `${SHARED_DIR}/${name}/disk0`];
+
+  const folder = storage === undefined ? SHARED_DIR : `${SHARED_DIR}/${storage}`;
+  return template === 'ext' ? [EXT_STORAGE_PROVIDER, name] : ['loop', `${folder}/${name}/disk0`];
 }
 
 function fromFile({ instances, disks, ...config }: ConfigFile): Configuration {

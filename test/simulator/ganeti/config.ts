@@ -95,6 +95,8 @@ export interface InstanceEntry {
   readonly memory: number;
   /** The instance's `minmem`, in MiB. Default: `memory`. */
   readonly min_memory?: number | undefined;
+  /** The pool or subfolder of a shared disk, if it is not the default one. */
+  readonly storage?: string | undefined;
   /** What a node must have to run the instance. */
   readonly needs?: readonly ('bridge' | 'iso')[] | undefined;
   /** The number of virtual CPUs. Default: 1. */

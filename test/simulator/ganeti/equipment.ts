@@ -4,6 +4,7 @@ import type { UnmetRequirementsReport } from '../../../src/ganeti/node-requireme
 import type { InstanceEntry } from './config.ts';
 import { BRIDGE, EXT_STORAGE_PROVIDER, ISO_FILE, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
 import { isDiskLocked } from './disk-locks.ts';
+import { isPathHanging } from './hanging-storage.ts';
 import { type Ganeti, type GanetiHost, type NodePart, OpcodeError } from './state.ts';
 import { describeMounts } from './storage-clients.ts';
 
@@ -26,7 +27,13 @@ export function answerEquipment(
     prefixes.some(([part, prefix]) => path.startsWith(prefix) && lacks(ganeti, host.ganetiName, part));
 
   const shared = paths.filter((path) => path.startsWith(SHARED_DIR) && !isMissing(path));
-  return { missing: paths.filter(isMissing), ...describeMounts(ganeti, host.ganetiName, shared) };
+  const unanswered = shared.filter((path) => isPathHanging(ganeti, path));
+  const answered = shared.filter((path) => !unanswered.includes(path));
+  return {
+    missing: paths.filter(isMissing),
+    unanswered,
+    ...describeMounts(ganeti, host.ganetiName, answered),
+  };
 }
 
 /** Returns noded's answer to `vg_list` or `extstorage_diagnose`. */

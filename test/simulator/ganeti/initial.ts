@@ -58,6 +58,8 @@ export interface InitialInstance {
   /** The instance's `maxmem`, in MiB. */
   readonly memory: number;
   readonly min_memory?: number | undefined;
+  /** The pool or subfolder of a shared disk, if it is not the default one. */
+  readonly storage?: string | undefined;
   readonly needs?: InstanceEntry['needs'];
   readonly vcpus?: number | undefined;
   /** The size of the only disk, in MiB. */
@@ -167,6 +169,7 @@ function createInstanceEntry(world: World, instance: InitialInstance): InstanceE
     disks_active: instance.admin === 'up',
     memory: instance.memory,
     min_memory: instance.min_memory,
+    storage: instance.storage,
     needs: instance.needs,
     vcpus: instance.vcpus,
     disk: instance.disk,

@@ -4,6 +4,7 @@ import type { NetResult, SocketStream } from '../../../src/env/env.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { type Configuration, findMasterEntry } from './config.ts';
+import { MAX_RUNNING_JOBS } from './job-slots.ts';
 import { CONNECT_TIMEOUT_MS, isBlocked, readConfig } from './network.ts';
 import {
   createLiveFieldReader,
@@ -176,7 +177,7 @@ function clusterInfo(config: Configuration): unknown {
     enabled_hypervisors: cluster.enabled_hypervisors,
     hvparams: cluster.hvparams,
     maintain_node_health: false,
-    max_running_jobs: 20,
+    max_running_jobs: MAX_RUNNING_JOBS,
     master_netdev: cluster.master_netdev,
     master_netmask: 32,
     primary_ip_version: 4,

@@ -4,6 +4,7 @@ import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { describeException } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
+import { hasFreeSlot } from './job-slots.ts';
 import { acquireLocks, keepNodeLocks, LOCK_POLL_MS, releaseLocks } from './locks.ts';
 import { acceptsCallsFrom, commitConfig, readConfig } from './network.ts';
 import { runOpcode } from './opcodes.ts';
@@ -312,7 +313,7 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
   const ops = ganetiHost.jobs.get(id)?.ops ?? [];
   const isPaused = ({ OP_ID: opId }: Opcode): boolean =>
     Object.values(ganetiHost.wconfdConfig?.filters ?? {}).includes(opId);
-  while (ops.some(isPaused)) await task.sleep(LOCK_POLL_MS);
+  while (ops.some(isPaused) || !hasFreeSlot(ganetiHost, id)) await task.sleep(LOCK_POLL_MS);
 
   for (const [index, op] of ops.entries()) {
     setOpcodeStatus(ganeti, ganetiHost, id, index, 'waiting', null);

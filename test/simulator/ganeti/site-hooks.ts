@@ -1,11 +1,16 @@
 // Slow site-specific hooks on the master, with the processes that the kernel shows for them.
 
-import { mustExist, type Operation } from './state.ts';
+import { type Ganeti, mustExist, type Operation } from './state.ts';
 
 /** The first process id for hooks. A separate range keeps the ids in scenario logs unchanged. */
 const FIRST_PID = 60_000;
 
 const MS_PER_TICK = 10;
+
+/** Puts the file of the slow hook into `FOLDER.d` on every host. */
+export function installSiteHook({ hosts }: Ganeti['world'], folder: string): void {
+  for (const { disk } of hosts) disk.put(`/etc/ganeti/hooks/${folder}.d/slow`, '', { mode: 0o755 });
+}
 
 /** Waits for the slow hook in `NAME-PHASE.d`, if there is one. The hook continues if the job is killed. */
 export async function runSiteHook(

@@ -6,6 +6,7 @@ import { activateDrbd, findMirrorEnd, promote, takeDown } from './drbd-devices.t
 import { canAttach, canRun } from './equipment.ts';
 import { passGate, runStopHook } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
+import { waitForStorage } from './hanging-storage.ts';
 import {
   callInstanceNode,
   callNodeOrThrow,
@@ -106,6 +107,7 @@ export async function assembleDisks(
   const { ganeti } = operation;
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, true);
+  await waitForStorage(operation, entry);
 
   if (entry.disk_template === 'rbd' && isDiskLocked(ganeti, entry)) {
     logRefusedMap(operation, primary);

@@ -257,6 +257,8 @@ export interface GanetiFaults {
   startMs?: Readonly<Record<string, number>>;
   /** How long each node needs to say which files it has. */
   surveyMs?: number;
+  /** The storage that hangs (see `identifyStorage`), except while the instance `server` runs. */
+  hangingStorage?: Map<string, { readonly server: string | undefined }>;
   /** The duration of site-specific hooks on the master, by their directory, such as `node-modify-post`. */
   siteHookMs?: Readonly<Record<string, number>>;
   /** Whether the out-of-band program succeeds for a host. */

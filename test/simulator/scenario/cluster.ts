@@ -88,6 +88,7 @@ const INSTANCE = v.strictObject({
   admin: v.optional(v.picklist(ADMIN_STATES), 'up'),
   memory: v.optional(mebibytes, 1_024),
   min_memory: v.optional(mebibytes),
+  storage: v.optional(v.string()),
   needs: v.optional(v.array(v.picklist(['bridge', 'iso']))),
   vcpus: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
   disk: v.optional(mebibytes, 10_240),

@@ -2,9 +2,12 @@
 
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
+import type { InstanceEntry } from '../ganeti/config.ts';
 import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
+import { identifyStorage } from '../ganeti/hanging-storage.ts';
 import { listNodeNames, type RealInstance } from '../ganeti/instances.ts';
-import { GUEST_WRITES, NODE_PARTS, STORAGE_CLIENTS } from '../ganeti/state.ts';
+import { installSiteHook } from '../ganeti/site-hooks.ts';
+import { GUEST_WRITES, mustExist, NODE_PARTS, STORAGE_CLIENTS } from '../ganeti/state.ts';
 import {
   forEachHost,
   parseChoice,
@@ -96,6 +99,7 @@ export const instanceVerbs: Verbs = {
     usage: 'HOST DURATION',
     description: 'a site-specific hook takes DURATION after each failover to this host',
     act: ({ world, ganeti: { faults } }, [host, duration = '']) => {
+      installSiteHook(world, 'instance-failover-post');
       faults.postHookMs = {
         ...faults.postHookMs,
         [parseHostArgument(world, host).ganetiName]: parseDurationArgument(duration),
@@ -106,9 +110,26 @@ export const instanceVerbs: Verbs = {
     usage: 'INSTANCE DURATION',
     description: 'each start of this instance takes DURATION from now on',
     act: ({ ganeti }, [name = '', duration = '']) => {
-      const fullName =
-        ganeti.instances().find(({ entry }) => entry.name.split('.')[0] === name)?.entry.name ?? name;
+      const fullName = findEntry(ganeti.instances(), name).name;
       ganeti.faults.startMs = { ...ganeti.faults.startMs, [fullName]: parseDurationArgument(duration) };
+    },
+  },
+  'storage-hangs': {
+    usage: 'INSTANCE [INSTANCE]',
+    description: 'the pool or folder of the first instance hangs, except while the second, its server, runs',
+    act: ({ ganeti }, names) => {
+      const [client, server] = names.map((name) => findEntry(ganeti.instances(), name));
+      ganeti.faults.hangingStorage ??= new Map();
+      ganeti.faults.hangingStorage.set(identifyStorage(mustExist(client, 'instance')), {
+        server: server?.name,
+      });
+    },
+  },
+  'storage-works': {
+    usage: 'INSTANCE',
+    description: 'its pool or folder answers again',
+    act: ({ ganeti }, [name = '']) => {
+      ganeti.faults.hangingStorage?.delete(identifyStorage(findEntry(ganeti.instances(), name)));
     },
   },
   'surveys-take': {
@@ -122,7 +143,8 @@ export const instanceVerbs: Verbs = {
   'hook-takes': {
     usage: 'node-modify-pre|node-modify-post|instance-failover-pre DURATION',
     description: 'a site-specific hook in this directory takes DURATION on the master',
-    act: ({ ganeti: { faults } }, [folder = '', duration = '']) => {
+    act: ({ world, ganeti: { faults } }, [folder = '', duration = '']) => {
+      installSiteHook(world, folder);
       faults.siteHookMs = { ...faults.siteHookMs, [folder]: parseDurationArgument(duration) };
     },
   },
@@ -387,4 +409,10 @@ function partVerb(description: string, change: 'add' | 'delete'): Verb {
       }
     },
   };
+}
+
+/** Returns the configuration of the instance with this short or full name. */
+function findEntry(instances: readonly { readonly entry: InstanceEntry }[], name: string): InstanceEntry {
+  const found = instances.find(({ entry }) => entry.name === name || entry.name.startsWith(`${name}.`));
+  return mustExist(found, name).entry;
 }

@@ -125,7 +125,7 @@ describe('gnt-ha recover', () => {
     parseHostArgument(cluster.world, 'h1').addresses.add('web.lab.test').add('db.lab.test');
     const words = ['--ignore-instance', 'web', '--ignore-instance', 'db', 'h3'];
     const { code, text } = await recover(cluster, { words, confirm: () => true });
-    assert.deepEqual([code, count(cluster, 'submitted: INSTANCE_FAILOVER')], [0, 2], text);
+    assert.deepEqual([code, count(cluster, 'submitted: INSTANCE_SET_PARAMS')], [0, 2], text);
   });
 
   it('does not accept the name of an instance that does not exist', async () => {
@@ -164,7 +164,7 @@ describe('gnt-ha recover', () => {
       if (first.code !== undefined || first.text.includes('is the master now')) break;
       confirmations.add(count(cluster, 'confirmed by an administrator'));
       const { code, text } = await recover(cluster);
-      assert.deepEqual([code, count(cluster, 'submitted: INSTANCE_FAILOVER')], [0, 1], text);
+      assert.deepEqual([code, count(cluster, 'submitted: INSTANCE_SET_PARAMS')], [0, 1], text);
       if (confirmations.has(1)) break;
     }
     assert.deepEqual([...confirmations], [0, 1], 'it was killed before and after the confirmation');

@@ -9,18 +9,7 @@ import { formatTargetNodeReason } from '../../../src/repair/rules/jobs.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, permissionContextWith } from '../permissions/contexts.ts';
-import {
-  clusterOf,
-  instance,
-  job,
-  NOW,
-  offliningBy,
-  P,
-  planned,
-  STATES,
-  withNode,
-  withObserved,
-} from './small-cluster.ts';
+import { clusterOf, instance, job, NOW, offliningBy, P, planned, STATES, withNode } from './small-cluster.ts';
 
 const ALLOWED = `${P}failover`;
 const PENDING = `${P}pending:failover:abc:${NOW}:`;
@@ -137,41 +126,16 @@ describe('the order of repair jobs', () => {
 });
 
 describe('failovers in steps', () => {
-  it('wait for higher priorities, and for a plain failover from their own node', async () => {
-    const { order, opcodes } = await submit(
-      inSteps([IMPORTANT, down('other', { primary: 'h5.lab.test' }), ...many(4), STOPPED]),
-    );
-    assert.deepEqual(order, [
-      'important',
-      'other 1',
-      'web10 1',
-      'web11 1 3',
-      'web12 1 3',
-      'web13 1 3',
-      'stopped 1 2 3 4 5 6',
-    ]);
-    assert.deepEqual(
-      opcodes.map((ids) => ids.includes('STARTUP')),
-      [false, false, false, true, true, true, false],
-    );
-  });
-
-  it('follow a new leader eight at a time in the daemon, and no lower priority overtakes the rest', async () => {
-    const facts = inSteps([...many(12, { tags: IMPORTANT.tags }), WEB]);
-    assert.deepEqual((await submit(facts, DAEMON)).calls, [1, 8]);
-    assert.deepEqual((await submit(facts)).calls, [1, 8, 3, 1]);
-  });
-
-  it('are all submitted if an earlier pass has submitted their leader', async () => {
-    assert.deepEqual((await submit(inSteps(many(12), 100, [unfinished(90, 'web10')]), DAEMON)).calls, [8, 3]);
+  it('wait only for higher priorities', async () => {
+    const { order, opcodes } = await submit(inSteps([IMPORTANT, ...many(2), STOPPED]));
+    assert.deepEqual(order, ['important', 'web10 1', 'web11 1', 'stopped 1 2 3']);
+    assert.deepEqual(opcodes, [...Array(3).fill('TAGS_SET SET_PARAMS STARTUP'), 'TAGS_SET FAILOVER']);
   });
 
   it('share a job only if they leave the same node and write no tags', async () => {
-    const facts = inSteps([...many(4), down('web20', { primary: 'h5.lab.test' })], 2, [
-      unfinished(90, 'web10'),
-    ]);
+    const facts = inSteps([...many(3), down('web20', { primary: 'h5.lab.test' })], 2);
     const { order, results } = await submit(facts, DAEMON);
-    assert.deepEqual(order, ['web11 web12', 'web13', 'web20']);
+    assert.deepEqual(order, ['web10 web11', 'web12', 'web20']);
     assert.deepEqual(
       results.map((result) => 'job' in result && result.job),
       [1, 1, 2, 3],
@@ -179,13 +143,69 @@ describe('failovers in steps', () => {
     assert.equal((await submit(facts)).jobs.length, 4);
   });
 
-  it('wait in the daemon while their mirrors are connected, but become plain failovers in a command', async () => {
-    const facts = withObserved(inSteps([...many(4, { tags: IMPORTANT.tags }), WEB]), {
-      ...WEB.observed,
-      isSecondaryConnected: true,
-    });
-    assert.deepEqual((await submit(facts, DAEMON)).order, ['web10']);
-    assert.deepEqual((await submit(facts)).opcodes, Array(5).fill('TAGS_SET FAILOVER'));
+  it('share no job across storage', async () => {
+    const guests = many(4).map((guest, index) => ({ ...guest, sharedStorage: `pool ${index % 2}` }));
+    assert.deepEqual((await submit(inSteps(guests, 2), DAEMON)).order, ['web10 web12', 'web11 web13']);
+  });
+
+  it('leave their tags to a job of their own if another job competes for the instance', async () => {
+    const facts = inSteps([WEB], 100, [job(90, { instances: ['web'], isStandingBy: true })]);
+    assert.deepEqual((await submit(facts)).opcodes, ['TAGS_SET', 'SET_PARAMS STARTUP']);
+  });
+});
+
+describe('a failover whose mirror is still connected to the dead node', () => {
+  const connected = { ...IMPORTANT, observed: { ...WEB.observed, isSecondaryConnected: true } } as const;
+  const deadFor = (seconds: number, others = [WEB]): RepairFacts => {
+    const facts = withNode(inSteps(others), 'h1.lab.test', { changedMs: (NOW - seconds) * 1_000 });
+    return { ...facts, instances: [connected, ...facts.instances] };
+  };
+
+  it('holds up lower priorities for ten seconds, and stopped instances for longer', async () => {
+    assert.deepEqual((await submit(deadFor(9), DAEMON)).order, []);
+    assert.deepEqual((await submit(deadFor(10), DAEMON)).order, ['web']);
+    assert.deepEqual((await submit(deadFor(59, [STOPPED]), DAEMON)).order, []);
+  });
+
+  it('becomes a plain failover after a minute, and in a command at once', async () => {
+    assert.deepEqual((await submit(deadFor(60, []), DAEMON)).opcodes, ['FAILOVER']);
+    assert.deepEqual((await submit(deadFor(0))).opcodes, [
+      'TAGS_SET FAILOVER',
+      'TAGS_SET SET_PARAMS STARTUP',
+    ]);
+  });
+});
+
+describe('a start that hangs', () => {
+  const inPool = (guest: RepairInstance): RepairInstance => ({ ...guest, sharedStorage: 'Ceph' });
+  const hangingFor = (seconds: number) =>
+    unfinished(90, 'important', { runningSinceMs: (NOW - seconds) * 1_000 });
+  const submitBeside = (others: readonly RepairInstance[], ...jobs: RepairJob[]) =>
+    submit(inSteps([inPool(IMPORTANT), ...others], 8, jobs));
+
+  it('is bypassed after ten seconds by guests and new mirrors on other storage', async () => {
+    assert.deepEqual((await submitBeside([WEB], hangingFor(9))).order, ['web 90']);
+    assert.deepEqual((await submitBeside([WEB, UNMIRRORED], hangingFor(10))).order, ['web', 'unmirrored 1']);
+  });
+
+  it('is awaited while other starts on its storage succeed', async () => {
+    const success = unfinished(91, 'fine', { status: 'success', endedMs: NOW * 1_000 });
+    const fine = inPool(down('fine', { primary: 'h4.lab.test' }));
+    assert.deepEqual((await submitBeside([WEB, fine], hangingFor(30), success)).order, ['web 90']);
+  });
+
+  it('shares its rate limits only with its own storage, whose new jobs are bypassed too', async () => {
+    const next = inPool(down('next', { tags: [ALLOWED, 'ocf:repair:priority:70'] }));
+    const { order, jobs } = await submitBeside([next, WEB], hangingFor(10));
+    assert.deepEqual(order, ['next 90', 'web']);
+    assert.match(JSON.stringify(jobs[0]), /"rate-limit:8:gnt-ha failovers"/);
+    assert.match(JSON.stringify(jobs[1]), /"rate-limit:4:gnt-ha failovers past Ceph"/);
+  });
+
+  it('keeps the failover of a stopped instance on its storage from locking nodes', async () => {
+    const old = inPool({ ...IMPORTANT, tags: [ALLOWED, `${P}pending:failover:x:${NOW - 600}:90`] });
+    const facts = inSteps([old, inPool(STOPPED)], 8, [hangingFor(600)]);
+    assert.deepEqual((await submit(facts, DAEMON)).order, ['stopped 90']);
   });
 });
 

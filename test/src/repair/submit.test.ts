@@ -91,7 +91,7 @@ describe('the jobs of a pass', () => {
       isUnattended: true,
     });
     const starts = sent.flatMap(({ ops }) => ops.filter((op) => /STARTUP|FAILOVER/.test(op)));
-    assert.deepEqual({ jobs: sent.length, starts: starts.length }, { jobs: 11, starts: 40 });
+    assert.deepEqual({ jobs: sent.length, starts: starts.length }, { jobs: 10, starts: 40 });
   });
 
   it('are no longer submitted after luxid has failed to answer once', async () => {

@@ -25,24 +25,29 @@ function sideBySide(
   const answers = new Map(answer === null ? [] : [[action.target, answer]]);
   const survey = { needs: { ofInstances, preallocating: new Set<string>() }, answers };
   return orderStartsAndFailovers(steps, { ...facts, survey }).flatMap(({ inSteps }) =>
-    inSteps.map(({ step, leader }) => `${step.instance.name} after ${leader?.instance.name}`),
+    inSteps.map((step) => step.instance.name),
   );
 }
 
-it('from four instances of a dead node on, all but the first fail over side by side', () => {
-  assert.deepEqual(sideBySide(3), []);
-  assert.deepEqual(sideBySide(4), ['web2 after web1', 'web3 after web1', 'web4 after web1']);
+it('each guest of a dead node fails over in steps, even a single one', () => {
+  assert.deepEqual(sideBySide(1), ['web1']);
+  assert.deepEqual(sideBySide(2, {}, { limits: { cluster: 1, node: 1 } }), ['web1', 'web2']);
 });
 
-it('a target that has not confirmed its bridges is left to the checks of the plain way', () => {
+it('a target that lacks a bridge or has not answered at all is left to the checks of the plain way', () => {
   assert.deepEqual(sideBySide(4, {}, {}, { missing: ['/br0'] }), []);
-  assert.deepEqual(sideBySide(4, {}, {}, null), []);
+  assert.deepEqual(sideBySide(4, {}, { freeResources: undefined }, null), []);
+});
+
+it('a survey that hangs does not lead to the plain way, if the target has reported its memory', () => {
+  const freeResources = new Map([['h4.lab.test', { memory: 4_096, disk: 0 }]]);
+  assert.deepEqual(sideBySide(1, {}, { freeResources }, null), ['web1']);
 });
 
 it('instances on DRBD fail over side by side, unless their mirror is in doubt or DRBD is still connected', () => {
   const drbd = { template: 'drbd', secondary: 'h4.lab.test' } as const;
   const observed = { state: { kind: 'down' }, mirror: 'none' } as const;
-  assert.equal(sideBySide(4, { ...drbd, observed }).length, 3);
+  assert.equal(sideBySide(4, { ...drbd, observed }).length, 4);
   assert.deepEqual(sideBySide(4, { ...drbd, observed: { ...observed, isSecondaryConnected: true } }), []);
   assert.deepEqual(sideBySide(4, { ...drbd, observed: { ...observed, mirror: 'behind' } }), []);
 });
