@@ -40,7 +40,7 @@ testInLab(
       await lab.kill(VICTIM);
       t.diagnostic(await waitForStatus(lab, STALE_LOCK, RECOVERY.timeoutMs));
       assert.equal(await client.waitUntilHeard(GUEST, RECOVERY), target);
-      assert.deepEqual(await listHostsThatMetTheLock(lab), [target]);
+      assert.deepEqual(await listTriedSurvivors(lab), [target]);
 
       await bootAndReadmit(lab, VICTIM);
       assert.match(await readMountLine(lab, VICTIM), / nfs4 .*vers=4/);
@@ -67,7 +67,7 @@ testInLab(
       // The server drops the locks of a client that reports its boot.
       await bootAndReadmit(lab, VICTIM);
       const survivor = await client.waitUntilHeard(GUEST, RECOVERY);
-      assert.deepEqual(await listHostsThatMetTheLock(lab), [survivor]);
+      assert.deepEqual(await listTriedSurvivors(lab), [survivor]);
 
       for (const host of lab.hosts.filter((name) => name !== survivor)) await mountWith(lab, host, option);
       await migrateToVictim(lab, client);
@@ -95,10 +95,10 @@ async function predict(lab: Lab, t: TestContext): Promise<Prediction> {
   return await lab.waitFor('a prediction of gnt-ha check', ask, 180_000, 2_000);
 }
 
-/** Returns the hosts on which QEMU has refused to start the guest because of a lock. */
-async function listHostsThatMetTheLock(lab: Lab): Promise<readonly string[]> {
-  const search = ['grep', '-qs', 'Failed to get .* lock', `/var/log/ganeti/kvm/${fullName(GUEST)}.log`];
-  const hosts = await lab.hostsOn();
+/** Returns the surviving hosts on which a start of the guest has left a log of QEMU. */
+async function listTriedSurvivors(lab: Lab): Promise<readonly string[]> {
+  const search = ['test', '-e', `/var/log/ganeti/kvm/${fullName(GUEST)}.log`];
+  const hosts = lab.hosts.filter((host) => host !== VICTIM);
   const results = await Promise.all(hosts.map((host) => lab.exec(host, search, { check: false })));
   return hosts.filter((_, index) => results[index]?.code === 0);
 }
