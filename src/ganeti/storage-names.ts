@@ -3,10 +3,14 @@
 import type { GanetiConfig, StoredDisk } from './config.ts';
 import type { InstancePlacementConfig } from './guest-config.ts';
 import { findCephPool } from './shared-disks.ts';
+import { quoteLog } from './start-errors.ts';
 
 /**
  * Returns a name for the shared storage of an instance, such as `the folder /srv/nfs`, or undefined if its
  * disks are local. The storage itself is not accessed, because it may hang.
+ *
+ * The name is short printable ASCII. Whoever creates an instance chooses part of it, and it goes into the jobs
+ * of other instances, which luxid may refuse for any other character.
  */
 export function nameSharedStorage(
   { instance, source }: InstancePlacementConfig,
@@ -16,7 +20,7 @@ export function nameSharedStorage(
   const group = source.nodes.get(String(stored?.object.primary_node))?.group ?? '';
   const ofDisks = (stored?.disks ?? []).map((uuid) => nameStorageOfDisk(source, uuid, group));
   const names = new Set(ofDisks.filter((storage) => storage !== undefined));
-  return names.size === 0 ? undefined : [...names].sort().join(' and ');
+  return names.size === 0 ? undefined : quoteLog([...names].sort().join(' and '));
 }
 
 function nameStorageOfDisk(config: GanetiConfig, uuid: string, group: string): string | undefined {
