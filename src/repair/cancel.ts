@@ -3,10 +3,17 @@
 import type { Env } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { cancelOwnJob } from '../permissions/queue.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
 import type { LogEvent } from '../state/event-log.ts';
-import type { RepairFacts } from './facts.ts';
-import { explainJobBehindHangingStorage, findHangingStorage } from './rules/hanging-storage.ts';
+import type { RepairFacts, RepairInstance, RepairJob } from './facts.ts';
+import {
+  explainJobBehindHangingStorage,
+  findHangingStorage,
+  type HangingStorage,
+} from './rules/hanging-storage.ts';
 import { explainObsoleteRepairJob, isUnfinishedRepairJob } from './rules/jobs.ts';
+import { getRepairStepPermissionContext } from './rules/permission.ts';
+import { readRepairTagState } from './tags.ts';
 
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 
@@ -33,7 +40,7 @@ export async function cancelObsoleteRepairJobs(
     if (instance === undefined) continue;
 
     const whyObsolete = job.untouched === true ? explainObsoleteRepairJob(job, instance, facts) : undefined;
-    const text = whyObsolete ?? explainJobBehindHangingStorage(job, instance, hanging);
+    const text = whyObsolete ?? explainReplacement(job, instance, hanging, facts);
     if (text === undefined) continue;
 
     // A job of several instances is listed once for each of them.
@@ -48,4 +55,22 @@ export async function cancelObsoleteRepairJobs(
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
   }
   return canceled;
+}
+
+/**
+ * Returns why a job is to be replaced. A job is kept while the state of the cluster forbids a new one.
+ * Scenario: `a-pause-cancels-no-failover-that-waits-behind-a-slow-start`.
+ */
+function explainReplacement(
+  job: RepairJob,
+  instance: RepairInstance,
+  hanging: HangingStorage,
+  facts: RepairFacts,
+): string | undefined {
+  const { step = 'start' } = job;
+  const { active } = readRepairTagState(instance.tags);
+  const context = getRepairStepPermissionContext(instance, step, active, facts);
+  const maySubmit = isAllowed(context, step === 'start' ? 'start-instance' : 'move-instance');
+
+  return maySubmit ? explainJobBehindHangingStorage(job, instance, hanging) : undefined;
 }
