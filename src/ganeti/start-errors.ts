@@ -19,6 +19,16 @@ export function findDiskActivationCause(log: readonly string[]): string | undefi
   return warning && quoteLog(warning.replace(/ \(is_primary=\w+, pass=\d\)/, ''));
 }
 
+/** Whether Ganeti has stopped waiting for a call that the node had accepted. The text is libcurl's. */
+export function isAbandonedCallError(error: string): boolean {
+  return error.includes('Error 28: Operation timed out');
+}
+
+/** Whether the cause of a failed start is a timeout that the node itself has reported for a disk. */
+export function isStorageTimeoutError(cause: string): boolean {
+  return /(?:Error while assembling disk|QEMU on \S+): .*timed out/.test(cause);
+}
+
 /** Whether QEMU has ended during a start. It then writes its error to its own log (hv_kvm, _RunKVMCmd). */
 export function isQemuExitError(error: string): boolean {
   return error.includes('Hypervisor error: Failed to start instance');

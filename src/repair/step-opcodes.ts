@@ -21,13 +21,14 @@ import {
   replaceSecondary,
   withReasonTrailEntry,
 } from '../ganeti/opcodes.ts';
+import { isStorageTimeoutError } from '../ganeti/start-errors.ts';
 import { breaksInstancePolicy } from '../placement/rules/broken-rules.ts';
 import type { RepairAction, RepairFacts, RepairInstance } from './facts.ts';
 import { getStorageKind } from './rules/diagnose.ts';
 import { isStartOrFailover } from './rules/jobs.ts';
 import { permitsRepairType } from './rules/policy.ts';
 
-interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits'> {
+interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits' | 'canFailOverInSteps'> {
   readonly why: JobReason;
   /**
    * Whether a failover is split into a change of the primary node and a start, which lets several failovers
@@ -61,7 +62,7 @@ export function buildStepOpcodes(
   let ops =
     context.isInSteps === true && target !== undefined
       ? failOverByChangingPrimary(instance.name, target, why)
-      : buildPlainOpcodes(action, instance, context.iallocator, why);
+      : buildPlainOpcodes(action, instance, context, why);
 
   if (breaksInstancePolicy(action.broken)) ops = ignoringInstancePolicy(ops);
   if (memoryLimit !== undefined) ops = [...ops, limitMemory(instance.name, memoryLimit, why)];
@@ -98,7 +99,7 @@ function buildRateLimits(
 function buildPlainOpcodes(
   action: RepairAction,
   instance: RepairInstance,
-  iallocator: string,
+  { iallocator, canFailOverInSteps = false }: StepContext,
   why: JobReason,
 ): readonly Opcode[] {
   const { step, start, target, mirror, retry } = action;
@@ -116,10 +117,12 @@ function buildPlainOpcodes(
     case 'migrate':
       return buildMigration(action, instance, destination, why);
     case 'failover': {
-      // A failover fails if the primary node cannot close the disks. In that case, just change the primary
-      // node in Ganeti's configuration. This would not stop a running guest, so the guest must be known to be
-      // down.
-      const mayReassign = retry?.isStuck === true && instance.observed.state.kind === 'down';
+      // A failover fails if the primary node cannot close the disks, and locks two nodes while storage hangs.
+      // In these cases, just change the primary node in Ganeti's configuration. This would not stop a running
+      // guest, so the guest must be known to be down.
+      const needsReassignment =
+        retry?.isStuck === true || (canFailOverInSteps && hasStorageTimedOut(instance));
+      const mayReassign = needsReassignment && instance.observed.state.kind === 'down';
       if (mayReassign && target !== undefined) return changePrimaryIfStillOnNode(name, primary, target, why);
       return failOverIfPrimaryUnchanged(name, primary, destination, why);
     }
@@ -131,6 +134,11 @@ function buildPlainOpcodes(
       return reinstall(name, { on, isUp: adminState === 'up', start }, why);
     }
   }
+}
+
+/** Whether the last start has failed because its node gave up waiting for shared storage, as `rbd map` does. */
+function hasStorageTimedOut(instance: RepairInstance): boolean {
+  return getStorageKind(instance) === 'shared' && isStorageTimeoutError(instance.failedStart?.error ?? '');
 }
 
 function buildMigration(

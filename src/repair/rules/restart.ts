@@ -1,5 +1,6 @@
 // Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
+import { isAbandonedCallError } from '../../ganeti/start-errors.ts';
 import { orderFailedTargets, type TargetFailure } from '../../placement/rules/next-target.ts';
 import type {
   RepairableDiagnosis,
@@ -128,9 +129,7 @@ export function decideNextStartAttempt(
   const wait = describeBackoff(last, backoffMs);
   const isResting = hasJobEndedWithin(last, backoffMs, facts.nowMs);
 
-  // A locked disk is no fault of the node. Another node would fail too, or would ignore the lock of a writer.
-  // Scenario: `an-nfs3-lock-keeps-the-guest-on-one-node-until-the-dead-node-boots`.
-  if (failedStart?.lock !== undefined && diagnosis.step === 'start') {
+  if (diagnosis.step === 'start' && mustRetryOnSameNode(failedStart)) {
     const isDue = last.hasLockEnded === true || !isResting;
     return isDue ? { kind: 'go' } : { kind: 'wait', ...wait };
   }
@@ -140,6 +139,17 @@ export function decideNextStartAttempt(
   if (isGeneralFailure && isResting) return { kind: 'wait', ...wait };
 
   return chooseNodeForStart({ failures, last, backoffMs }, type, diagnosis, facts);
+}
+
+/** Whether the cause of a failed start forbids trying another node. */
+function mustRetryOnSameNode(failedStart: RepairJob | undefined): boolean {
+  // A locked disk is no fault of the node. Another node would fail too, or would ignore the lock of a writer.
+  // Scenario: `an-nfs3-lock-keeps-the-guest-on-one-node-until-the-dead-node-boots`.
+  if (failedStart?.lock !== undefined) return true;
+
+  // The node may still complete a start that has timed out. A failover would also hang with two nodes locked.
+  // Scenario: `a-start-that-times-out-stays-on-its-node-and-holds-up-no-failover`.
+  return isAbandonedCallError(failedStart?.error ?? '');
 }
 
 /** Whether a failed job speaks against one node. Until QEMU's log is read, the cause may be a lock instead. */

@@ -283,6 +283,25 @@ describe('a repair step', () => {
     assert.equal(stepOf(['OP_TEST_DELAY']), undefined);
   });
 
+  it('locks no node during the next start if shared storage has timed out, unless the site has hooks', () => {
+    const error = 'Error while assembling disk: rbd: map failed: (110) Connection timed out';
+    const web1 = instance('web1', { template: 'rbd', failedStart: job(1, { status: 'failed', error }) });
+    const absent: RepairInstance = { ...web1, observed: { ...web1.observed, state: { kind: 'down' } } };
+    const pending = { type: 'failover', id: 'x', since: 1, jobs: [], tag: 'p' } as const;
+    const action = {
+      kind: 'repair',
+      step: 'failover',
+      pending,
+      start: false,
+      target: 'h3.lab.test',
+    } as const;
+    const build = (canFailOverInSteps: boolean) =>
+      ids(buildStepOpcodes(action, absent, { ...CONTEXT, canFailOverInSteps }));
+
+    assert.deepEqual(build(true), ['OP_INSTANCE_SET_PARAMS', 'OP_INSTANCE_STARTUP']);
+    assert.deepEqual(build(false), ['OP_INSTANCE_FAILOVER']);
+  });
+
   it('moves a DRBD instance to its secondary, and uses the iallocator for shared storage', () => {
     assert.deepEqual(
       [ops('failover', DRBD)[0]?.iallocator, ops('failover')[0]?.iallocator, ops('migrate')[0]?.iallocator],
