@@ -20,7 +20,7 @@ import { runFiles } from './run-files.ts';
 
 /** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
 const HEAVY =
-  `fork drbd-deaths power-cycle guest-state-history failovers backups no-needless-fencing broken-mirrors
+  `ceph fork drbd-deaths power-cycle guest-state-history failovers backups no-needless-fencing broken-mirrors
   watchdog repair drbd-fencing offline-member reboots gate guest-crashes drbd-suspension migrations
   nfs drbd-two-nodes drbd-stopped
   observe-only drbd-setup upgrades maintenance file-server shunning failure-reporting configuration-drift

@@ -13,8 +13,9 @@ import {
   slowMigrations,
 } from '../guests/guests.ts';
 import { listInstances, masterOf, removeInstances } from '../instances.ts';
-import { type Lab, NotYet } from '../lab.ts';
+import { type Lab, type LabOptions, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
+import type { CephAccess } from '../storage/ceph/ceph.ts';
 import { type DrillContext, drillsOn } from './drill-lab.ts';
 import type { ExpectedOutcome } from './invariants.ts';
 
@@ -25,17 +26,21 @@ export interface HostRoles {
   readonly third: string;
 }
 
-/** The host of each guest, by guest name. A pair names the primary and secondary node of a guest on DRBD. */
-export type Placement = Readonly<
-  Record<string, keyof HostRoles | readonly [keyof HostRoles, keyof HostRoles]>
->;
+/** The host of a guest. A pair names the primary and secondary node of a guest on DRBD. */
+type Place =
+  | keyof HostRoles
+  | readonly [keyof HostRoles, keyof HostRoles]
+  | { readonly on: keyof HostRoles; readonly access: CephAccess };
+
+/** The place of each guest, by guest name. */
+export type Placement = Readonly<Record<string, Place>>;
 
 export interface GuestDrillContext extends HostRoles {
   readonly lab: Lab;
   readonly client: GuestClient;
 }
 
-interface GuestOptions {
+interface GuestOptions extends Pick<LabOptions, 'storage'> {
   readonly hasSlowMigrations: boolean;
   /** The number of hosts. Default: 3. With two hosts, `third` is empty. */
   readonly hosts?: number;
@@ -126,12 +131,11 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<HostR
   const hosts = { master, second, third };
 
   const existing = await listInstances(lab, master);
-  const wanted = Object.entries(placement).map(
-    ([name, role]): NewGuest =>
-      typeof role === 'string'
-        ? { name, host: hosts[role] }
-        : { name, host: hosts[role[0]], secondary: hosts[role[1]] },
-  );
+  const wanted = Object.entries(placement).map(([name, place]): NewGuest => {
+    if (typeof place === 'string') return { name, host: hosts[place] };
+    if ('access' in place) return { name, host: hosts[place.on], access: place.access };
+    return { name, host: hosts[place[0]], secondary: hosts[place[1]] };
+  });
 
   await removeInstances(
     lab,

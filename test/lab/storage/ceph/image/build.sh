@@ -18,6 +18,9 @@ for daemon in mon mgr osd; do
   printf '[Unit]\nAfter=lab-storage-network.service\n' >/usr/lib/systemd/system/ceph-$daemon@.service.d/lab.conf
 done
 
+# These units come with Ceph's packages. Most look for hardware, which a host does not have.
+rm -f /usr/lib/systemd/system/{nvm*,smartmontools,ceph-crash}.service
+
 provider=/usr/share/ganeti/extstorage/librbd
 mkdir -p $provider
 touch $provider/parameters.list

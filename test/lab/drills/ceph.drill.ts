@@ -1,0 +1,198 @@
+// Guests on hyper-converged Ceph. Each host has a monitor, a manager and an OSD, which die with it.
+
+import assert from 'node:assert/strict';
+import { Reason } from '../../../src/problems/codes.ts';
+import { masterOf } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { fullName, shortName } from '../network.ts';
+import { runsOn } from '../running.ts';
+import { AS_ADMINISTRATOR, runCeph, waitForCeph } from '../storage/ceph/ceph.ts';
+import { waitForGuards } from '../storage/records.ts';
+import { waitForDrbd } from '../storage/storage.ts';
+import { readTimeline } from '../timeline.ts';
+import { bootAndReadmit, waitUntilHealthy } from './drill-lab.ts';
+import {
+  assertNeverRestarted,
+  type GuestDrillContext,
+  guestDrillsOn,
+  type HostRoles,
+  type Placement,
+  waitForStatus,
+  waitUntilSettled,
+} from './guest-drills.ts';
+import { killAsPredicted, readStatus, runHaCheck } from './setup-assertions.ts';
+import { runStep } from './steps.ts';
+
+const { drill } = guestDrillsOn({ hasSlowMigrations: false, storage: 'ceph' });
+
+const RECOVERY_MS = 300_000;
+
+/** Places one guest with each kind of access that the template rbd has. */
+function bothOn(on: keyof HostRoles): Placement {
+  return { kernel: { on, access: 'kernelspace' }, user: { on, access: 'userspace' } };
+}
+
+drill(
+  'a guest on DRBD fails over while the pool of a more important guest hangs',
+  { kernel: 'third', db: ['third', 'second'] },
+  async ({ lab, t, client, master, second, third }) => {
+    await runStep(lab, master, 'gnt-instance add-tags kernel ocf:repair:priority:90');
+    await waitForGuards(lab);
+    await runCeph(lab, ['osd', 'pause']);
+
+    try {
+      await waitForPrediction(lab, third, { kernel: 'unknown', db: 'protected' });
+      await lab.kill(third);
+      await client.waitUntilHeard('db', { on: second, timeoutMs: RECOVERY_MS });
+
+      assert.deepEqual(runsOn(lab, 'kernel'), []);
+      t.diagnostic(await waitForStatus(lab, /CRITICAL GNH\d+ kernel.*Ceph pool rbd/, RECOVERY_MS));
+    } finally {
+      await runCeph(lab, ['osd', 'unpause']);
+    }
+
+    await client.waitUntilHeard('kernel', { timeoutMs: RECOVERY_MS });
+    await bringBack(lab, third);
+    await waitForDrbd(lab, third, /ds:UpToDate\/UpToDate/, RECOVERY_MS);
+    await runStep(lab, master, 'gnt-instance remove-tags kernel ocf:repair:priority:90');
+    return { fenced: [third], offlined: [third] };
+  },
+);
+
+drill(
+  'a weak key keeps guests down or without writes, and the advice of check cures it',
+  { ...bothOn('third'), ext: { on: 'third', access: 'ext' } },
+  async (scene) => {
+    const { lab, t, client, master, third } = scene;
+    await setCapabilities(lab, { mon: 'allow r', osd: 'allow rwx pool=rbd' });
+
+    const risks = { kernel: 'no-takeover', user: 'no-takeover', ext: 'undeclared-storage' };
+    const { results } = await waitForPrediction(lab, third, risks);
+    const { text, remedy } = results.find(({ id }) => id === 'instances') ?? assert.fail('no finding');
+    assert.match(text, /client\.admin on \S+ may not blocklist/);
+
+    await lab.kill(third);
+    await waitForStatus(lab, new RegExp(`CRITICAL ${Reason.diskRequestsFail} ext`), RECOVERY_MS);
+    for (const name of ['kernel', 'user']) {
+      const locked = new RegExp(`${name}\\.lab.*still locked by the dead node ${third}`);
+      t.diagnostic(await waitForStatus(lab, locked, RECOVERY_MS));
+      assert.deepEqual(runsOn(lab, name), []);
+    }
+
+    const advised = remedy.find(({ command }) => command?.startsWith('ceph '))?.command;
+    const env = { CEPH_ARGS: AS_ADMINISTRATOR.join(' ') };
+    await lab.exec(master, advised ?? assert.fail('no command for Ceph'), { env });
+    await restartGuestWithoutWrites(scene);
+    await waitUntilSettled(lab, client, ['kernel', 'user', 'ext'], RECOVERY_MS);
+    await bringBack(lab, third);
+
+    for (const name of ['kernel', 'user']) {
+      await runStep(lab, master, `gnt-instance migrate -f -n ${third} ${name}`);
+    }
+    await surviveDeath(scene, third);
+
+    await setCapabilities(lab, { mon: 'allow *', osd: 'allow *', mgr: 'allow *' });
+    return { fenced: [third], offlined: [third] };
+  },
+);
+
+// `runHaCheck` asks h1, so the drills that move the master come last.
+drill('a node and then the master die on Ceph, with both kinds of access', bothOn('third'), async (scene) => {
+  const { lab, master, third } = scene;
+  await surviveDeath(scene, third);
+
+  for (const name of ['kernel', 'user'].filter((guest) => !runsOn(lab, guest).includes(master))) {
+    await runStep(lab, master, `gnt-instance migrate -f -n ${master} ${name}`);
+  }
+  await surviveDeath(scene, master);
+
+  return { fenced: [third, master], offlined: [third, master] };
+});
+
+drill(
+  'a rolling reboot waits until Ceph has recovered from the last node',
+  bothOn('third'),
+  async ({ lab, t, client, master, mark }) => {
+    const listBoots = () =>
+      readTimeline(lab)
+        .filter((event) => event.t > mark.since && event.event === 'boot')
+        .map(({ host }) => host);
+
+    // The OSD of the first node cannot return while this flag is set, as in a long recovery.
+    await runCeph(lab, ['osd', 'set', 'noup']);
+    const rolling = 'gnt-ha maintenance --rolling -- systemctl reboot';
+    await runStep(lab, master, `setsid -f ${rolling} >${FIRST_ROLLING_LOG} 2>&1 </dev/null`);
+    await waitForRollingLog(lab, /Ceph can spare.*waiting: Ceph cannot spare/s);
+
+    await client.waitUntilHeard('kernel');
+    await client.waitUntilHeard('user');
+    assert.equal(listBoots().length, 1, 'reboots while an OSD is down');
+
+    await runCeph(lab, ['osd', 'unset', 'noup']);
+    t.diagnostic(await waitForRollingLog(lab, /All nodes are done/));
+    await waitUntilHealthy(lab);
+
+    assert.deepEqual(listBoots().toSorted(), lab.hosts);
+    assertNeverRestarted(client, 'kernel');
+    assertNeverRestarted(client, 'user');
+    return { offlinedByHand: lab.hosts };
+  },
+);
+
+/** Kills the host of both guests, waits until they write where check has predicted, and brings it back. */
+async function surviveDeath({ lab, client }: GuestDrillContext, victim: string): Promise<void> {
+  await waitForPrediction(lab, victim, { kernel: 'protected', user: 'protected' });
+  await killAsPredicted(lab, [victim]);
+  await waitUntilSettled(lab, client, ['kernel', 'user'], RECOVERY_MS);
+  await bringBack(lab, victim);
+}
+
+async function bringBack(lab: Lab, host: string): Promise<void> {
+  await bootAndReadmit(lab, host);
+  await waitForCeph(lab);
+}
+
+/** Waits until `gnt-ha check --fail` gives the victim's guests these protections, and returns its report. */
+async function waitForPrediction(
+  lab: Lab,
+  victim: string,
+  wanted: Readonly<Record<string, string>>,
+): ReturnType<typeof runHaCheck> {
+  const ask = async () => {
+    const report = await runHaCheck(lab, '--fail', victim);
+    const instances = report.prediction?.instances ?? [];
+    const found = instances.map(({ instance, protection }) => [shortName(instance), protection]);
+    assert.deepEqual(Object.fromEntries(found), wanted, JSON.stringify(instances));
+    return report;
+  };
+  return await lab.waitFor(`the prediction for ${victim}`, ask, 120_000, 3_000);
+}
+
+/** Replaces the capabilities of the key that Ganeti uses. */
+async function setCapabilities(lab: Lab, capabilities: Readonly<Record<string, string>>): Promise<void> {
+  await runCeph(lab, ['auth', 'caps', 'client.admin', ...Object.entries(capabilities).flat()]);
+}
+
+/** Gives the guest `ext` a new QEMU, which connects with the new capabilities, and waits for the problem to end. */
+async function restartGuestWithoutWrites({ lab, client, master }: GuestDrillContext): Promise<void> {
+  await runStep(lab, master, `gnt-instance reboot --shutdown-timeout=0 ${fullName('ext')}`);
+  await client.waitUntilHeard('ext');
+
+  const isCured = async (): Promise<boolean> => {
+    const { problems } = await readStatus(lab, master);
+    return problems.every(({ code }) => code !== Reason.diskRequestsFail);
+  };
+  await lab.waitFor('the end of the failing requests', isCured, 90_000, 3_000);
+}
+
+/** The output of the rolling reboot on the first master. The next master continues in its own log. */
+const FIRST_ROLLING_LOG = '/lab-pool/rolling.log';
+
+async function waitForRollingLog(lab: Lab, wanted: RegExp): Promise<string> {
+  const ask = async (): Promise<string | NotYet> => {
+    const read = ['cat', FIRST_ROLLING_LOG, '/var/log/ganeti-ha/rolling.log'];
+    const { stdout } = await lab.exec(await masterOf(lab), read, { check: false });
+    return wanted.test(stdout) ? stdout : new NotYet(stdout);
+  };
+  return await lab.waitFor(`${wanted} in the log of the rolling reboot`, ask, 900_000, 3_000);
+}
