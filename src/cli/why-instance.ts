@@ -166,9 +166,12 @@ function describeOutlook(
   }
 
   if (instancePlan !== undefined && instancePlan.state !== 'healthy') {
+    const { because, hangingStorage } = instancePlan;
+    const progress = hangingStorage === undefined ? because : describeInstanceProblemCause(instancePlan);
+
     return isRepairProgressing(instancePlan)
       ? [
-          `Work is in progress: ${instancePlan.because}.`,
+          `Work is in progress: ${progress}.`,
           ...formatRemedyLines(advise('To follow it, run', 'gnt-ha status --watch')),
         ]
       : [`It is not being repaired: ${describeInstanceProblemCause(instancePlan)}.`];
