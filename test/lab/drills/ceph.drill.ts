@@ -79,7 +79,7 @@ drill(
       assert.deepEqual(runsOn(lab, name), []);
     }
 
-    const advised = remedy.find(({ command }) => command?.startsWith('ceph '))?.command;
+    const advised = remedy.find(({ command }) => command?.includes('ceph auth'))?.command;
     const env = { CEPH_ARGS: AS_ADMINISTRATOR.join(' ') };
     await lab.exec(master, advised ?? assert.fail('no command for Ceph'), { env });
     await restartGuestWithoutWrites(scene);
