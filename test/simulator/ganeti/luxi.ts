@@ -300,6 +300,8 @@ class DaemonStream implements SocketStream {
   readonly #ganetiHost: GanetiHost;
   readonly #process: DaemonProcess;
   readonly #chunks: string[] = [];
+  /** One entry for each request whose answer has not been delivered, the oldest first. */
+  readonly #undelivered: AnswerSlot[] = [];
   readonly #waiting = new Set<() => void>();
   #rest = '';
 
@@ -317,10 +319,23 @@ class DaemonStream implements SocketStream {
     if (isSubmission(this.#process.daemon, frame)) {
       this.#ganeti.faults.onSubmission?.(this.#ganetiHost.host, JSON.parse(frame));
     }
-    this.#handle(frame);
+
+    const slot: AnswerSlot = {};
+    this.#undelivered.push(slot);
+    this.#handle(frame, slot);
   }
 
-  #handle(frame: string): void {
+  /** Delivers the answers in the order of their requests, as luxid does (UDSServer.hs:294). */
+  #deliver(slot: AnswerSlot, answer: string): void {
+    slot.answer = answer;
+
+    while (this.#undelivered[0]?.answer !== undefined) {
+      this.#chunks.push(this.#undelivered[0].answer);
+      this.#undelivered.shift();
+    }
+  }
+
+  #handle(frame: string, slot: AnswerSlot): void {
     const process = this.#process;
     const ganeti = this.#ganeti;
     const ganetiHost = this.#ganetiHost;
@@ -333,7 +348,7 @@ class DaemonStream implements SocketStream {
 
     if (process.state === 'refusing') {
       const refusal = { success: false, result: ['GenericError', ['refused']] };
-      this.#chunks.push(JSON.stringify(refusal) + END_OF_MESSAGE);
+      this.#deliver(slot, JSON.stringify(refusal) + END_OF_MESSAGE);
       this.#notifyReaders();
       return;
     }
@@ -341,7 +356,7 @@ class DaemonStream implements SocketStream {
     if (process.state !== 'working') {
       const retry = (): void => {
         process.listeners.delete(retry);
-        this.#handle(frame);
+        this.#handle(frame, slot);
       };
       process.listeners.add(retry);
       return;
@@ -349,13 +364,13 @@ class DaemonStream implements SocketStream {
 
     clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame) + (process.lagMs ?? 0), () => {
       if (!process.isRunning || process.state !== 'working') {
-        this.#handle(frame);
+        this.#handle(frame, slot);
         return;
       }
 
       const answer = JSON.stringify(answerTo(ganeti, ganetiHost, process.daemon, frame)) + END_OF_MESSAGE;
       clock.after(replicationDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
-        if (process.isRunning) this.#chunks.push(answer);
+        if (process.isRunning) this.#deliver(slot, answer);
         this.#notifyReaders();
       });
     });
@@ -397,6 +412,10 @@ class DaemonStream implements SocketStream {
   }
 
   close(): void {}
+}
+
+interface AnswerSlot {
+  answer?: string;
 }
 
 function answerDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, frame: string): number {
