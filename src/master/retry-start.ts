@@ -25,7 +25,7 @@ import type { OwnNodeIdentity } from './rules/role.ts';
 import { decideStart } from './rules/start.ts';
 
 /** The record of a failed start of the master role on this node. */
-interface FailedStart {
+interface FailedRoleStart {
   /** The host's uptime when the record was written. */
   readonly atMs: number;
   /** The fingerprint of the other nodes with which a start has been tried in vain, or an empty text. */
@@ -39,12 +39,12 @@ const KEEP_MS = 60_000;
 
 const NO_WAITING = { confirmation: 0, manualFailover: 0, preconditions: 0 } as const;
 
-function readFailedStart(env: Env): FailedStart | undefined {
-  return readStateFile<FailedStart>(env, FAILED_MASTER_START_FILE, { atMs: isNumber, triedWith: isText });
+function readFailedStart(env: Env): FailedRoleStart | undefined {
+  return readStateFile<FailedRoleStart>(env, FAILED_MASTER_START_FILE, { atMs: isNumber, triedWith: isText });
 }
 
 function writeFailedStart(env: Env, triedWith: string): void {
-  const record: FailedStart = { atMs: readUptimeMs(env) ?? 0, triedWith };
+  const record: FailedRoleStart = { atMs: readUptimeMs(env) ?? 0, triedWith };
   env.files.write(FAILED_MASTER_START_FILE, JSON.stringify(record));
 }
 
