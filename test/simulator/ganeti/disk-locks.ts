@@ -17,7 +17,7 @@ export function leaveDiskLocks({ faults, world }: Ganeti, { host, guests }: Gane
 }
 
 /** Whether QEMU would find a lock on the instance's disk file. */
-export function isFileLocked({ faults, world }: Ganeti, name: string): boolean {
+function isFileLocked({ faults, world }: Ganeti, name: string): boolean {
   const lock = faults.heldLocks?.get(name);
   if (lock === undefined || lock.host.boot !== lock.boot) return false;
   if (lock.diedMs === undefined || faults.locks === 'nfs3') return true;
