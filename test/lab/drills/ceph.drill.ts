@@ -135,7 +135,7 @@ drill(
     assert.deepEqual(listBoots().toSorted(), lab.hosts);
     assertNeverRestarted(client, 'kernel');
     assertNeverRestarted(client, 'user');
-    return { offlinedByHand: lab.hosts };
+    return {};
   },
 );
 
