@@ -397,9 +397,14 @@ export function describeJobOutcome({
   if (status === 'canceled') return `job ${id} was cancelled`;
 
   const outcome = noResources ? 'found no node with enough free resources' : 'failed';
-  const detail = error === undefined ? '' : ` (${error})`;
+  const detail = error === undefined ? '' : formatJobError(error);
   const lockText = lock === undefined || hasLockEnded ? '' : `${describeDiskLock(lock)}, so `;
   return `${lockText}job ${id} ${outcome}${detail}`;
+}
+
+/** Returns an error as the end of a clause: in parentheses, unless it has some of its own. */
+function formatJobError(error: string): string {
+  return error.includes('(') ? `: ${error}` : ` (${error})`;
 }
 
 /**
