@@ -120,10 +120,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH436: advise('At a convenient time, run', 'gnt-instance reboot INSTANCE'),
   GNH437: advise('Look for the cause on its node, in journalctl -k and /var/log/ganeti/kvm.'),
   GNH438: advise('Restore the quorum, or fence the lost node. Do not resume the I/O by hand.'),
-  GNH439: advise(
-    "Repair the storage, or the node's access to it. If the guest does not recover then, run",
-    'gnt-instance reboot INSTANCE',
-  ),
+  GNH439: advise('Repair the storage. If requests still fail, run', 'gnt-instance reboot INSTANCE'),
   GNH450: advise('Fix the common cause. For details, run', 'gnt-ha incidents'),
   GNH451: advise('Fix the master, or make another master candidate available.'),
   GNH452: advise('Restore the connection of NODE to its storage. Do not fail its instances over by hand.'),
