@@ -265,7 +265,7 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
 
 function findNeedsOfPass({ plan, facts, instancesSnapshot }: RepairPassReport): RepairState['needs'] {
   const offline = instancesSnapshot.cluster.nodes.filter((node) => node.offline).map(({ name }) => name);
-  return findNeededNodes(plan, facts.nodes, offline);
+  return findNeededNodes(plan, facts, offline);
 }
 
 interface RepairsAndFaults {

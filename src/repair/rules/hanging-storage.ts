@@ -21,14 +21,17 @@ export function nameStorage({ sharedStorage, primary }: RepairInstance, node = p
   return sharedStorage ?? `the disks of ${node}`;
 }
 
-/** Finds each storage on which one of our starts has run for `HANG_MS`, while no other has succeeded. */
-export function findHangingStorage({ jobs, instances, nowMs }: RepairFacts): HangingStorage {
+/** Finds each storage on which one of our starts has run for `limitMs`, while no other has succeeded. */
+export function findHangingStorage(
+  { jobs, instances, nowMs }: RepairFacts,
+  limitMs = HANG_MS,
+): HangingStorage {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   const jobsByStorage = Map.groupBy(jobs.filter(isOwnStartOrFailoverJob), (job) => {
     const instance = byName.get(job.instances[0] ?? '');
     return instance && nameStorage(instance, job.node);
   });
-  const isLongAgo = (timeMs: number): boolean => Math.abs(nowMs - timeMs) >= HANG_MS;
+  const isLongAgo = (timeMs: number): boolean => Math.abs(nowMs - timeMs) >= limitMs;
 
   const hanging = new Map<string, readonly number[]>();
   for (const [storage, starts] of jobsByStorage) {

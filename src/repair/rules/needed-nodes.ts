@@ -5,8 +5,12 @@ import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import type { NeededNodes } from '../../state/repair-state.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairPlan } from '../facts.ts';
 import { diagnoseInstance, getStorageKind } from './diagnose.ts';
+import { findHangingStorage } from './hanging-storage.ts';
 import { isStartOrFailover } from './jobs.ts';
 import { findRepairObstacle } from './problems.ts';
+
+/** How long a start without progress keeps the failed nodes off. A healthy start on Ceph can take a minute. */
+const MAX_START_MS = 120_000;
 
 /**
  * Returns the nodes out of service that could bring back a guest which no repair is about to start.
@@ -15,9 +19,10 @@ import { findRepairObstacle } from './problems.ts';
  */
 export function findNeededNodes(
   { instances }: RepairPlan,
-  nodes: RepairFacts['nodes'],
+  facts: RepairFacts,
   offline: readonly string[],
 ): NeededNodes {
+  const { nodes } = facts;
   const failed = [...nodes.values()].filter(({ name, isFenced }) => isFenced || offline.includes(name));
   const failedNames = failed.map(({ name }) => name);
   const absent = instances.filter(
@@ -32,12 +37,16 @@ export function findNeededNodes(
     }
   }
 
+  // Starts that hang keep no node off for long. Their file server may have its disks on that very node.
+  // Scenario: `starts-that-hang-do-not-keep-the-node-of-their-file-server-off`.
+  const hanging = findHangingStorage(facts, MAX_START_MS);
+  const isStuck = ({ hangingStorage }: InstanceRepairPlan): boolean =>
+    hangingStorage !== undefined && hanging.has(hangingStorage);
+
   return {
     offline,
     possiblyUp: offline.filter((node) => nodes.get(node)?.state !== 'dead'),
-    // Starts that hang keep no node off. Their file server may have its disks on that very node.
-    // Scenario: `starts-that-hang-do-not-keep-the-node-of-their-file-server-off`.
-    isRecovering: absent.some((plan) => isBeingRecovered(plan) && plan.hangingStorage === undefined),
+    isRecovering: absent.some((plan) => isBeingRecovered(plan) && !isStuck(plan)),
     nodes: [...instanceByNode].map(([node, instance]) => ({ node, instance })),
   };
 }
@@ -47,6 +56,10 @@ function isBeingRecovered(plan: InstanceRepairPlan): boolean {
   const { state, diagnosis, action } = plan;
   if (state !== 'pending' && state !== 'needs-repair') return false;
   if (diagnosis.kind !== 'broken') return findRepairObstacle(plan) === 'busy';
+
+  // While a DRBD guest starts on its new primary node, the diagnosis already names the step after the failover.
+  // Scenario: `a-fenced-node-is-switched-on-only-after-the-failovers`.
+  if (diagnosis.step === 'replace-secondary') return plan.subject.observed.state.kind === 'busy';
   if (!isStartOrFailover(diagnosis.step)) return false;
 
   return action.kind !== 'wait' || !['no-resources', 'retry-later', 'other-job'].includes(action.wait);
