@@ -43,7 +43,10 @@ drill('a switchover waits for the running job and refuses new jobs', async ({ la
   const next = await submitDelay(lab, target, 0.1);
   await waitForJob(lab, target, next, 'success');
   await check();
-  const events = readEventLogsSince(lab, mark).map(({ event }) => event);
+  // A monitor may only now have noticed the end of a job from the lab's setup.
+  const events = readEventLogsSince(lab, mark)
+    .filter((entry) => entry.event !== 'job-ended' || (entry.job ?? Infinity) >= Number(job))
+    .map(({ event }) => event);
   assert.deepEqual(events, ['queue-drained', 'master-stepped-down', 'master-taken']);
   return undefined;
 });
