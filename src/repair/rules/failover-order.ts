@@ -120,13 +120,14 @@ function measureOfflineMs({ primary }: RepairInstance, { nodes, nowMs }: RepairF
 }
 
 /**
- * Whether a failover should run last among those of its priority, because it would hinder the others:
+ * Whether a step should run last among those of its priority, because it would hinder the others:
  * - A DRBD failover takes longer than other failovers do.
  * - A guest with a `memoryLimit` may take all free memory of its new node. The limit is applied only after
  *   the guest has started.
  */
 function delaysOthers({ instance, action }: UrgentStep): boolean {
-  return action.step === 'failover' && (instance.template === 'drbd' || action.memoryLimit !== undefined);
+  const isDrbdFailover = action.step === 'failover' && instance.template === 'drbd';
+  return isDrbdFailover || action.memoryLimit !== undefined;
 }
 
 /**

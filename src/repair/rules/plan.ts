@@ -151,9 +151,7 @@ function applyPlacement(
   if (placement === undefined || diagnosis.kind !== 'broken') return decided;
 
   const { step } = action.kind === 'repair' ? action : diagnosis;
-  if (step === 'start') {
-    return placement.kind === 'fits' ? decided : decideStartWithoutRoom(instanceCase, facts);
-  }
+  if (step === 'start') return applyPlacementToStart(instanceCase, placement, facts);
 
   if (placement.kind !== 'no-place') {
     return action.kind === 'repair' ? assignNodes(decided, action, instance, placement) : decided;
@@ -167,14 +165,22 @@ function applyPlacement(
 }
 
 /**
- * Delays a start that would take the memory of a more important guest. If the node is unfit for any other
- * reason, Ganeti decides, and its refusal leads to an attempt on another node.
+ * Limits the memory of a start, or delays a start that would take the memory of a more important guest. If the
+ * node is unfit for any other reason, Ganeti decides, and its refusal leads to an attempt on another node.
+ * Scenario: `guests-share-the-memory-when-the-nfs4-lease-ends`.
  */
-function decideStartWithoutRoom(
+function applyPlacementToStart(
   { instance, decided }: DecidedCase,
+  placement: PlacementResult,
   facts: RepairFacts,
 ): InstanceRepairDecision {
-  if (decided.action.kind !== 'repair') return decided;
+  const { action } = decided;
+  if (action.kind !== 'repair') return decided;
+
+  if (placement.kind === 'fits') {
+    const { memoryLimit } = placement;
+    return memoryLimit ? { ...decided, action: { ...action, memoryLimit } } : decided;
+  }
 
   const alone = placeInstances(toPlacementFacts(facts), [toPlacementRequest(facts, instance, 'start', true)]);
   if (alone.get(instance.name)?.kind !== 'fits') return decided;
