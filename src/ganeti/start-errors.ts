@@ -38,8 +38,8 @@ export function isQemuExitError(error: string): boolean {
 export function findQemuCause(
   {
     error,
-    unreadQemuLogMs: beganMs,
-  }: { readonly error?: string | undefined; readonly unreadQemuLogMs?: number | undefined },
+    readQemuLogSinceMs: beganMs,
+  }: { readonly error?: string | undefined; readonly readQemuLogSinceMs?: number | undefined },
   log: { readonly node: string; readonly text: string; readonly writtenMs: number } | undefined,
 ): string | undefined {
   const isOfThisStart = log !== undefined && beganMs !== undefined && log.writtenMs >= beganMs;

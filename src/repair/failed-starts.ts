@@ -111,7 +111,7 @@ async function addCauses(
 
   const ask = async (node: string, own: readonly FailedStart[]): Promise<readonly FailedStart[]> => {
     const instances = own
-      .filter(({ job }) => job.unreadQemuLogMs !== undefined)
+      .filter(({ job }) => job.readQemuLogSinceMs !== undefined)
       .map(({ instance }) => instance.name);
     const noded = findEndpoint(snapshot, node);
     if (noded === undefined || instances.length === 0) return own;
@@ -123,7 +123,7 @@ async function addCauses(
     return own.map((start) => {
       const log = answer.value.logs.find(({ instance }) => instance === start.instance.name);
       const error = findQemuCause(start.job, log && { node, text: log.text, writtenMs: nowMs - log.ageMs });
-      return { ...start, job: { ...start.job, error, unreadQemuLogMs: undefined } };
+      return { ...start, job: { ...start.job, error, readQemuLogSinceMs: undefined } };
     });
   };
 

@@ -154,7 +154,7 @@ function adviseOnWait(
   }
 
   if (state === 'failed' || wait === 'retry-later') {
-    const isCauseQuoted = failedStart?.status === 'failed' && failedStart.unreadQemuLogMs === undefined;
+    const isCauseQuoted = failedStart?.status === 'failed' && failedStart.readQemuLogSinceMs === undefined;
     const where = isCauseQuoted
       ? 'Fix that cause. For all attempts, run'
       : 'Find the cause in /var/log/ganeti/kvm on its node, or with';

@@ -605,6 +605,6 @@ function correctTags(instanceCase: InstanceRepairFacts): InstanceRepairDecision 
   const tag = formatPendingTag({ ...active, jobs: [...active.jobs, ...unlisted] });
   if (unlisted.length === 0 || tag === active.tag) return undefined;
 
-  const because = `job ${unlisted.join(', ')} belongs to its repair ${active.id}, and is added to its tag`;
+  const because = `its repair continues after job ${unlisted.join(', ')}`;
   return changeTags('pending', { set: [tag], remove: [active.tag] }, because);
 }

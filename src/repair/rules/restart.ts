@@ -154,7 +154,7 @@ function mustRetryOnSameNode(failedStart: RepairJob | undefined): boolean {
 
 /** Whether a failed job speaks against one node. Until QEMU's log is read, the cause may be a lock instead. */
 function isFaultOfNode(job: RepairJob, primary: string): boolean {
-  return findFailingNode(job, primary) !== undefined && job.unreadQemuLogMs === undefined;
+  return findFailingNode(job, primary) !== undefined && job.readQemuLogSinceMs === undefined;
 }
 
 interface FailedAttempts {

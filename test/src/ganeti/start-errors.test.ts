@@ -24,7 +24,7 @@ describe('the cause of a failed start', () => {
   });
 
   it("comes from QEMU's log only if that was written after the start began", () => {
-    const job = { error: 'exited with exit code 1 ()', unreadQemuLogMs: 1_000 };
+    const job = { error: 'exited with exit code 1 ()', readQemuLogSinceMs: 1_000 };
     const log = { node: 'h2', text: 'no memory', writtenMs: 1_500 };
 
     assert.equal(findQemuCause(job, log), 'QEMU on h2: no memory');

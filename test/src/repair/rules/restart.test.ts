@@ -276,7 +276,7 @@ describe('a start that has met a lock', () => {
   });
 
   it("moves nowhere at once while QEMU's log is unread", () => {
-    assert.equal(next(crashed([{ ...FAILED, ...ago(1), unreadQemuLogMs: 1 }])), 'retry-later');
+    assert.equal(next(crashed([{ ...FAILED, ...ago(1), readQemuLogSinceMs: 1 }])), 'retry-later');
   });
 
   it('stays reported during the next attempt, but not in public', () => {
