@@ -50,15 +50,17 @@ describe('the diagnose script nfs', () => {
 });
 
 describe('the diagnose script rbd', () => {
-  it('takes only a timeout or the blocklist for a loss', () => {
+  it('takes only a timeout for a loss', () => {
     const verdicts = [0, 2, 110, 108].map((code) => verdict(makeHost({}, { rbd: `exit ${code}` }), 'rbd'));
-    assert.deepEqual(verdicts, ['Ok', 'Ok, unchecked', 'evacuate', 'evacuate']);
+    assert.deepEqual(verdicts, ['Ok', 'Ok, unchecked', 'evacuate', 'Ok, unchecked']);
   });
 
-  it('reports a missing keyring, and does not ask for fencing because of it', () => {
-    const host = makeHost({}, { rbd: `echo "rbd: couldn't connect to the cluster!" >&2; exit 95` });
-    host.link(DISK, '/dev/rbd0');
-    assert.equal(verdict(host, 'rbd'), 'evacuate');
+  it('neither empties nor fences a node because of a missing keyring or a blocklist entry', () => {
+    for (const rbd of [`echo "rbd: couldn't connect to the cluster!" >&2; exit 95`, 'exit 108']) {
+      const host = makeHost({}, { rbd });
+      host.link(DISK, '/dev/rbd0');
+      assert.equal(verdict(host, 'rbd'), 'Ok, unchecked');
+    }
   });
 
   it("asks for fencing if a guest uses a device, or QEMU's own client", () => {
