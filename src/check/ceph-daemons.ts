@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import type { CommandOutcome, Env } from '../env/env.ts';
+import { listPids } from '../env/process.ts';
 import { describeCommandFailure } from '../env/tools.ts';
 import { parseAs, parseJson } from '../ganeti/json.ts';
 import { STRING_LIST_SCHEMA } from '../ganeti/luxi-table.ts';
@@ -49,9 +50,7 @@ export type OkToStopAnswer = v.InferOutput<typeof OK_TO_STOP_ANSWER_SCHEMA>;
  * cephadm's containers have different units and folders, but the same process names.
  */
 export function reportCephDaemons({ files, host }: Env): CephHost {
-  const running = files
-    .list('/proc')
-    .filter((entry) => /^\d+$/.test(entry))
+  const running = listPids({ files })
     .map((pid) => files.read(`/proc/${pid}/comm`).value?.trimEnd())
     .flatMap((name) => DAEMON_TYPES.filter((type) => name === `ceph-${type}`));
   return { name: host.nodename, running };

@@ -27,6 +27,14 @@ export function readFileOrEmpty({ files }: Pick<Env, 'files'>, path: string): st
   return files.read(path).value ?? '';
 }
 
+/** Returns the PIDs of all processes except init. */
+export function listPids({ files }: Pick<Env, 'files'>): readonly number[] {
+  return files
+    .list('/proc')
+    .map(Number)
+    .filter((pid) => pid > 1);
+}
+
 /**
  * Returns the state and the start time (in ticks) of a process, or undefined if it is gone or a zombie. They
  * are fields 3 and 22 of /proc/PID/stat, see proc(5).

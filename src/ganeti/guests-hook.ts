@@ -69,7 +69,7 @@ export const GUESTS_HOOK_REQUEST_SCHEMA = v.variant('kind', [
   }),
   // Resumes a guest whose QEMU has the status `paused`, and does nothing in any other status.
   v.object({ kind: v.literal('wake-guest'), instance: INSTANCE_NAME }),
-  // The next three requests concern failed starts (src/instances/failed-starts.ts).
+  // The next three requests concern failed starts (src/instances/failed-starts.ts, storage-probe.ts).
   v.object({ kind: v.literal('read-qemu-logs'), instances: v.array(INSTANCE_NAME) }),
   v.object({ kind: v.literal('find-used-disks'), disks: DISK_FILES }),
   v.object({

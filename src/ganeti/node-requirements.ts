@@ -10,7 +10,7 @@ import { sendHookRequest } from './hooks.ts';
 import { hasThirdPartyInstanceHooks } from './job-preconditions.ts';
 import { callNodedFunction, type NodedEndpoint } from './noded.ts';
 import { listSharedDisks, type SharedDisks } from './shared-disks.ts';
-import { probePaths, USED_MOUNT_SCHEMA } from './storage-probe.ts';
+import { probePaths, STORAGE_PROBE_FAILURE_SCHEMA, USED_MOUNT_SCHEMA } from './storage-probe.ts';
 
 /**
  * What a node must have in order to be the master, and to run each instance.
@@ -167,8 +167,10 @@ export const MISSING_PATHS_REQUEST_SCHEMA = v.object({
 const EQUIPMENT = v.object({
   /** The requested paths and storage that the node lacks. */
   missing: v.array(v.string()),
-  /** The requested paths whose file system has not answered in time. They do not count as missing. */
+  /** The requested paths whose file system is silent, or whose probe has failed. They do not count as missing. */
   unanswered: v.optional(v.array(v.string())),
+  /** The errors of the probe that have left paths unanswered. */
+  pathFailures: v.optional(v.array(STORAGE_PROBE_FAILURE_SCHEMA)),
   /** The mounts that hold the requested paths, apart from those of the operating system. */
   mounts: v.optional(v.array(USED_MOUNT_SCHEMA)),
   /** The free huge pages in MiB, if one of the requested paths is in a `hugetlbfs`. */
@@ -293,6 +295,7 @@ async function askForPaths(
   const value = {
     missing: reports.flatMap(({ missing }) => missing),
     unanswered: reports.flatMap(({ unanswered = [] }) => unanswered),
+    pathFailures: reports.flatMap(({ pathFailures = [] }) => pathFailures),
     mounts: reports.flatMap(({ mounts = [] }) => mounts),
     hugeMemory: reports.findLast(({ hugeMemory }) => hugeMemory !== undefined)?.hugeMemory,
   };

@@ -2,10 +2,11 @@
 // because a system call on a hanging mount would block the whole process.
 
 import * as v from 'valibot';
-import type { Env } from '../env/env.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
 import { GANETI_RUN_DIR, STORAGE_PROBE_LOCKS_DIR } from '../env/paths.ts';
-import { runTool } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import { parseAs, parseJson, toAsciiJson } from './json.ts';
+import { quoteLog } from './start-errors.ts';
 
 const MOUNT = v.object({ point: v.string(), type: v.string(), options: v.array(v.string()) });
 
@@ -33,7 +34,19 @@ export const CEPH_POOL_REPORT_SCHEMA = v.object({
 
 export type CephPoolReport = v.InferOutput<typeof CEPH_POOL_REPORT_SCHEMA>;
 
+/** The schema of an error that has ended the probe of some paths or pools, which are its subjects. */
+export const STORAGE_PROBE_FAILURE_SCHEMA = v.object({ failure: v.string(), subjects: v.array(v.string()) });
+
+export type StorageProbeFailure = v.InferOutput<typeof STORAGE_PROBE_FAILURE_SCHEMA>;
+
+/** The result of a probe. A subject with neither an answer nor a failure is on storage that is silent. */
+interface StorageProbeOutput<Answer> {
+  readonly answers: Answer[];
+  readonly failures: StorageProbeFailure[];
+}
+
 interface ProbedPaths {
+  readonly pathFailures: StorageProbeFailure[];
   readonly missing: string[];
   readonly unanswered: string[];
   readonly mounts: v.InferOutput<typeof USED_MOUNT_SCHEMA>[];
@@ -41,7 +54,11 @@ interface ProbedPaths {
 
 /** Finds the mount that holds each path. A hanging mount leaves only its own paths unanswered. */
 export async function probePaths(env: Env, paths: readonly string[], waitMs: number): Promise<ProbedPaths> {
-  const answers = paths.length === 0 ? [] : await runProbe(env, { paths }, waitMs, PATH_ANSWER);
+  const { answers, failures } = await runProbe(
+    env,
+    { request: { paths }, subjects: paths, waitMs },
+    PATH_ANSWER,
+  );
   const answered = new Set(answers.map(({ path }) => path));
 
   const missing: string[] = [];
@@ -56,7 +73,7 @@ export async function probePaths(env: Env, paths: readonly string[], waitMs: num
     }
   }
 
-  return { missing, mounts, unanswered: paths.filter((path) => !answered.has(path)) };
+  return { missing, mounts, unanswered: paths.filter((path) => !answered.has(path)), pathFailures: failures };
 }
 
 /** The time limit for all steps of a Ceph probe together. */
@@ -68,26 +85,76 @@ const CEPH_WAIT_MS = 15_000;
  *
  * A recovery must not call this function, because the death of a node can itself stall Ceph.
  */
-export async function probeCephPools(env: Env, pools: readonly string[]): Promise<CephPoolReport[]> {
-  if (pools.length === 0) return [];
-
+export async function probeCephPools(
+  env: Env,
+  pools: readonly string[],
+): Promise<StorageProbeOutput<CephPoolReport>> {
   const request = { pools, nodedPidFile: `${GANETI_RUN_DIR}/ganeti-noded.pid` };
-  return await runProbe(env, request, CEPH_WAIT_MS, CEPH_POOL_REPORT_SCHEMA);
+  return await runProbe(env, { request, subjects: pools, waitMs: CEPH_WAIT_MS }, CEPH_POOL_REPORT_SCHEMA);
+}
+
+/**
+ * Waits at most `waitMs` until all disk files of some instance are free of locks, and returns such instances.
+ * If the probe fails, there are none, and the starts are retried after their usual delay.
+ *
+ * @param disks The paths of the disk files, by instance name.
+ */
+export async function awaitUnlockedDisks(
+  env: Env,
+  disks: Readonly<Record<string, readonly string[]>>,
+  waitMs: number,
+): Promise<{ unlocked: string[] }> {
+  const query = { request: { disks }, subjects: Object.keys(disks), waitMs };
+  const { answers } = await runProbe(env, query, v.object({ instance: v.string() }));
+  return { unlocked: answers.map(({ instance }) => instance) };
 }
 
 /** The time that the probe may need to start on a busy node. */
 const START_MS = 5_000;
 
-/** Returns the answers that arrive within `waitMs`. If the probe itself fails, there are none. */
-async function runProbe<S extends v.GenericSchema>(
-  env: Env,
-  request: object,
-  waitMs: number,
-  answerSchema: S,
-): Promise<v.InferOutput<S>[]> {
-  const input = toAsciiJson({ ...request, seconds: waitMs / 1_000, locks: STORAGE_PROBE_LOCKS_DIR });
-  const options = { directory: '/usr/share/ganeti-ha', input };
+interface StorageProbeQuery {
+  readonly request: object;
+  /** The paths, pools or instances that the request asks about. */
+  readonly subjects: readonly string[];
+  readonly waitMs: number;
+}
 
-  const output = await runTool(env, ['storage-probe'], waitMs + START_MS, options);
-  return parseAs(v.array(answerSchema), parseJson(output.value)) ?? [];
+/** Returns the answers that arrive within `waitMs`, and the errors that have prevented others. */
+async function runProbe<Answer>(
+  env: Env,
+  { request, subjects, waitMs }: StorageProbeQuery,
+  answerSchema: v.GenericSchema<Answer>,
+): Promise<StorageProbeOutput<Answer>> {
+  if (subjects.length === 0) return { answers: [], failures: [] };
+
+  const outcome = await env.run({
+    program: 'storage-probe',
+    directory: '/usr/share/ganeti-ha',
+    args: [],
+    input: toAsciiJson({ ...request, seconds: waitMs / 1_000, locks: STORAGE_PROBE_LOCKS_DIR }),
+    timeoutMs: waitMs + START_MS,
+  });
+
+  const output = outcome.kind === 'exited' && outcome.code === 0 ? parseJson(outcome.stdout) : undefined;
+  const entries: unknown[] = parseAs(
+    v.array(v.union([answerSchema, STORAGE_PROBE_FAILURE_SCHEMA])),
+    output,
+  ) ?? [{ failure: describeCrash(outcome), subjects }];
+
+  return {
+    answers: entries.filter((entry) => v.is(answerSchema, entry)),
+    failures: entries
+      .filter((entry) => v.is(STORAGE_PROBE_FAILURE_SCHEMA, entry))
+      .map((entry) => ({ ...entry, failure: quoteLog(entry.failure.replaceAll(/[()|]/g, ' ')) })),
+  };
+}
+
+/** Returns why a run of the probe has no usable output. */
+function describeCrash(outcome: CommandOutcome): string {
+  if (outcome.kind === 'not-started') return `python3 did not start: ${outcome.message}`;
+  if (outcome.kind !== 'exited') return describeCommandFailure(outcome);
+  if (outcome.code === 0) return 'its output is invalid';
+
+  // The last line of a traceback names the error.
+  return outcome.stderr.trim().split('\n').at(-1) || describeCommandFailure(outcome);
 }

@@ -13,9 +13,10 @@ import {
 import { readHookRequest } from '../ganeti/hooks.ts';
 import { KVM_DIR } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
+import { awaitUnlockedDisks } from '../ganeti/storage-probe.ts';
 import { actionsOrderedByMaster } from '../permissions/orders.ts';
 import { queryGuestsWithDiskFailures } from './disk-failures.ts';
-import { awaitUnlockedDisks, findUsedDisks, readQemuLogs } from './failed-starts.ts';
+import { findUsedDisks, readQemuLogs } from './failed-starts.ts';
 
 /** Carries out the request in the hook's environment. An unknown request is ignored and returns undefined. */
 export async function handleGuestsHookRequest(

@@ -58,7 +58,6 @@ describe('outside src/permissions and the changes folders', () => {
       `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
       drbd/migration drbd/seal fencing/power-status fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
       pacemaker/failure-detection pacemaker/fencing pacemaker/cancelled-monitors pacemaker/membership pacemaker/quorum
-      instances/failed-starts
       pacemaker/scheduler maintenance/shutdown placement/observe setup/observe shunning/program check/ceph-daemons
       ganeti/storage-probe`,
       // They pass on what their callers give them, or have a `run` of their own.

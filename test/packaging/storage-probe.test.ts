@@ -73,3 +73,41 @@ describe('the storage probe', { skip: !canMount && 'it needs root and FUSE' }, (
     assert.equal(probe(setup, ['a/disk']).size, 0);
   });
 });
+
+describe('a child of the storage probe', () => {
+  /** Runs the Python code `patch` in the probe's module, and then the probe. Returns its answers. */
+  function runPatched(patch: string, request: object): unknown {
+    const locks = mkdtempSync(join(tmpdir(), 'storage-probe-'));
+    const program = `import sys; __name__ = "probe"; exec(open(sys.argv[1]).read()); ${patch}; main()`;
+    const input = JSON.stringify({ seconds: 20, locks, ...request });
+
+    try {
+      return JSON.parse(execFileSync('python3', ['-c', program, PROBE, locks], { input, encoding: 'utf8' }));
+    } finally {
+      rmSync(locks, { recursive: true });
+    }
+  }
+
+  for (const [fault, failure] of [
+    ['1 / 0', 'ZeroDivisionError: division by zero'],
+    ['os.kill(os.getpid(), 9)', 'a child process died without an answer'],
+  ]) {
+    it(`that crashes is reported with "${failure}"`, () => {
+      const answers = runPatched(`os.fstatvfs = lambda _: ${fault}`, { paths: ['/'] });
+      assert.deepEqual(answers, [{ failure, subjects: ['/'] }]);
+    });
+  }
+
+  it('that hangs is not reported as crashed', () => {
+    assert.deepEqual(runPatched('os.fstatvfs = lambda _: time.sleep(9)', { paths: ['/'], seconds: 0.3 }), []);
+  });
+
+  it('that is stuck on a disk keeps later ones from opening disks there, but not from probing paths', () => {
+    const disks = { web: [PROBE] };
+    const stuck = `take_lock(sys.argv[2], next(list_tasks(${JSON.stringify({ disks })}))[0])`;
+
+    assert.deepEqual(runPatched('pass', { disks }), [{ instance: 'web' }]);
+    assert.deepEqual(runPatched(stuck, { disks, seconds: 1 }), []);
+    assert.deepEqual(runPatched(stuck, { paths: [`${PROBE}-absent`] }), [{ path: `${PROBE}-absent` }]);
+  });
+});

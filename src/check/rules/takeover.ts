@@ -2,13 +2,14 @@
 
 import type { UnmetRequirementsReport } from '../../ganeti/node-requirements.ts';
 import type { SharedDisk } from '../../ganeti/shared-disks.ts';
-import type { CephPoolReport, Mount } from '../../ganeti/storage-probe.ts';
+import type { CephPoolReport, Mount, StorageProbeFailure } from '../../ganeti/storage-probe.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /** What a node has reported about its storage. */
-export interface NodeStorage extends Pick<UnmetRequirementsReport, 'mounts' | 'unanswered'> {
+export interface NodeStorage extends Pick<UnmetRequirementsReport, 'mounts' | 'unanswered' | 'pathFailures'> {
   readonly node: string;
   readonly pools?: readonly CephPoolReport[] | undefined;
+  readonly poolFailures?: readonly StorageProbeFailure[] | undefined;
 }
 
 /** The facts about the storage of one instance. */
@@ -43,7 +44,9 @@ export function findTakeoverObstacle({
 }: TakeoverFacts): TakeoverObstacle | undefined {
   const obstacles = targets
     .flatMap((target) => [
-      needs.some((need) => target.unanswered?.includes(need)) ? describeSilentMount(target) : undefined,
+      ...needs
+        .filter((need) => target.unanswered?.includes(need))
+        .map((need) => describeUnansweredPath(target, need)),
       ...disks.map((disk) => assessDisk(disk, source, target)),
     ])
     .filter((obstacle) => obstacle !== undefined);
@@ -71,7 +74,30 @@ function noTakeover(because: string, remedy: Remedy): TakeoverObstacle {
   return { risk: 'no-takeover', because, remedy };
 }
 
-function describeSilentMount({ node }: NodeStorage): TakeoverObstacle {
+/** Reports the error that has ended the probe of a path or a pool, if there is one. */
+function describeFailedProbe(
+  node: string,
+  subject: string,
+  failures: readonly StorageProbeFailure[] = [],
+): TakeoverObstacle | undefined {
+  const found = failures.find(({ subjects }) => subjects.includes(subject));
+  if (found === undefined) return undefined;
+
+  return {
+    risk: 'unknown',
+    because: `the storage probe failed on ${node}: ${found.failure}`,
+    remedy: [
+      ...advise('If the error concerns a mount, repair that mount.'),
+      ...advise('Otherwise look for damaged programs with', 'dpkg --verify', node),
+    ],
+  };
+}
+
+function describeUnansweredPath({ node, pathFailures }: NodeStorage, path: string): TakeoverObstacle {
+  return describeFailedProbe(node, path, pathFailures) ?? describeSilentMount(node);
+}
+
+function describeSilentMount(node: string): TakeoverObstacle {
   return {
     risk: 'unknown',
     because: `${node} gets no answer from a file system that the instance needs`,
@@ -82,7 +108,7 @@ function describeSilentMount({ node }: NodeStorage): TakeoverObstacle {
 /** Reports a file whose lock the dead node would leave on the server, where the target would find it. */
 function assessFile(path: string, source: NodeStorage, target: NodeStorage): TakeoverObstacle | undefined {
   const [from, to] = [source, target].map(({ mounts }) => mounts?.find(({ paths }) => paths.includes(path)));
-  if (to === undefined) return describeSilentMount(target);
+  if (to === undefined) return describeUnansweredPath(target, path);
 
   if (to.options.includes('ro')) {
     const remedy = advise('Run', `mount -o remount,rw ${toShellWord(to.point, 'FOLDER')}`, target.node);
@@ -90,7 +116,7 @@ function assessFile(path: string, source: NodeStorage, target: NodeStorage): Tak
   }
 
   if (classifyLocks(to) === 'local') return undefined;
-  if (from === undefined) return to.type.startsWith('nfs') ? describeSilentMount(source) : undefined;
+  if (from === undefined) return to.type.startsWith('nfs') ? describeUnansweredPath(source, path) : undefined;
   if (classifyLocks(from) !== 'lasting') return undefined;
 
   return noTakeover(
@@ -122,7 +148,9 @@ function classifyLocks({ type, options }: Mount): 'lasting' | 'local' | 'expirin
 function assessPool(pool: string, source: NodeStorage, target: NodeStorage): TakeoverObstacle | undefined {
   const { node } = target;
   const [from, to] = [source, target].map(({ pools }) => pools?.find((report) => report.pool === pool));
-  if (to === undefined) return describeSilentPool(node, pool);
+  if (to === undefined) {
+    return describeFailedProbe(node, pool, target.poolFailures) ?? describeSilentPool(node, pool);
+  }
 
   const isOtherCluster = from?.fsid !== undefined && to.fsid !== undefined && from.fsid !== to.fsid;
   if (isOtherCluster) {

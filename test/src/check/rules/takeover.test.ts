@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { describe, it } from 'node:test';
 import { findTakeoverObstacle, type NodeStorage } from '../../../../src/check/rules/takeover.ts';
+import { createRealEnv } from '../../../../src/env/real.ts';
 import type { SharedDisk } from '../../../../src/ganeti/shared-disks.ts';
-import type { CephPoolReport } from '../../../../src/ganeti/storage-probe.ts';
+import { type CephPoolReport, probeCephPools, probePaths } from '../../../../src/ganeti/storage-probe.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 
 const FILE = { kind: 'file', path: '/srv/web/disk0' } as const;
@@ -126,4 +127,27 @@ it('a known fault of one disk outranks the silence of another', () => {
 it('a CD image on a hanging mount makes the takeover unknown', () => {
   assert.equal(assess([], {}, { unanswered: ['/iso/cd'] })?.risk, 'unknown');
   assert.equal(assess([], {}, { unanswered: ['/iso/other'] }), undefined);
+});
+
+describe('a storage probe that fails', () => {
+  const exited = { kind: 'exited', code: 0, stdout: '', stderr: '', durationMs: 0 } as const;
+  const ofChild = JSON.stringify([{ failure: 'KeyError: 7', subjects: [FILE.path, IMAGE.pool] }]);
+
+  for (const [outcome, cause] of [
+    [{ ...exited, code: 1, stderr: 'Traceback (most recent call last):\nMemoryError\n' }, 'MemoryError'],
+    [{ ...exited, stdout: '[{}]' }, 'its output is invalid'],
+    [{ ...exited, stdout: ofChild }, 'KeyError: 7'],
+    [{ kind: 'not-started', program: 'storage-probe', message: 'ENOENT' }, 'python3 did not start: ENOENT'],
+  ] as const) {
+    it(`makes the takeover unknown, with the cause "${cause}"`, async () => {
+      const env = { ...createRealEnv({}, () => {}), run: async () => outcome };
+      const { failures } = await probeCephPools(env, [IMAGE.pool]);
+      const report = { ...(await probePaths(env, [FILE.path], 1)), poolFailures: failures };
+
+      for (const disk of [FILE, IMAGE]) {
+        const { risk, because } = assess([disk], {}, report) ?? {};
+        assert.deepEqual([risk, because], ['unknown', `the storage probe failed on h1: ${cause}`]);
+      }
+    });
+  }
 });
