@@ -1,4 +1,4 @@
-// Finds in Ganeti's configuration the disks whose locks can outlive a dead node.
+// Finds in Ganeti's configuration where the disks on shared storage are kept.
 
 import type { GanetiConfig, StoredDisk, StoredInstance } from './config.ts';
 
@@ -6,10 +6,13 @@ import type { GanetiConfig, StoredDisk, StoredInstance } from './config.ts';
 export type SharedDisk =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'rbd'; readonly pool: string }
-  | { readonly kind: 'ext'; readonly provider: string };
+  | { readonly kind: 'ext'; readonly provider: string; readonly pool: string | undefined }
+  | { readonly kind: 'blockdev'; readonly path: string }
+  | { readonly kind: 'gluster' };
 
 /** The shared disks of a cluster. */
 export interface SharedDisks {
+  /** The disks on which a dead node may leave a lock, by instance name. */
   readonly byInstance: ReadonlyMap<string, readonly SharedDisk[]>;
   /** The Ceph pools that the instances of each node's group use, by node name. */
   readonly poolsByNode: ReadonlyMap<string, readonly string[]>;
@@ -22,7 +25,9 @@ export function listSharedDisks(config: GanetiConfig): SharedDisks {
 
   for (const instance of config.instances()) {
     const group = config.nodes.get(instance.primary_node)?.group ?? '';
-    const disks = listDisksOf(config, instance, group);
+    const disks = locateSharedDisks(config, instance.disks, group).filter((disk) =>
+      mayKeepLock(disk, instance),
+    );
     byInstance.set(instance.name, disks);
 
     const pools = disks.filter((disk) => disk.kind === 'rbd').map(({ pool }) => pool);
@@ -34,28 +39,48 @@ export function listSharedDisks(config: GanetiConfig): SharedDisks {
   return { byInstance, poolsByNode };
 }
 
+/** Whether a lock on a disk can outlive its node. Only QEMU locks files, and its lock on a device is local. */
+function mayKeepLock({ kind }: SharedDisk, { hypervisor }: StoredInstance): boolean {
+  const isFile = kind === 'file' || kind === 'gluster';
+  return isFile ? hypervisor === 'kvm' : kind !== 'blockdev';
+}
+
 /**
  * Returns the Ceph pool of an `rbd` disk. A disk overrides its node group, and the group the cluster
  * (lib/rpc/node.py, AnnotateDiskParams).
  */
-export function findCephPool({ cluster, nodegroups }: GanetiConfig, disk: StoredDisk, group: string): string {
+function findCephPool({ cluster, nodegroups }: GanetiConfig, disk: StoredDisk, group: string): string {
   const groupPool = nodegroups[group]?.diskparams?.rbd?.pool ?? cluster.diskparams?.rbd?.pool ?? 'rbd';
   return String(disk.params?.pool ?? groupPool);
 }
 
-function listDisksOf(config: GanetiConfig, instance: StoredInstance, group: string): readonly SharedDisk[] {
-  return instance.disks.flatMap((uuid): SharedDisk[] => {
+/** Returns a disk parameter such as `pool` or `rbd_pool`. Other parameters are left out, as they may be secret. */
+function findProviderPool({ params }: StoredDisk): string | undefined {
+  const parameter = Object.entries(params ?? {}).find(([key]) => key.endsWith('pool'));
+  return parameter && String(parameter[1]);
+}
+
+/** Returns where these disks of an instance in the node group `group` are kept. Local disks are left out. */
+export function locateSharedDisks(
+  config: GanetiConfig,
+  uuids: readonly string[],
+  group: string,
+): readonly SharedDisk[] {
+  return uuids.flatMap((uuid): SharedDisk[] => {
     const disk = config.disks().get(uuid);
     const [driver, path] = disk?.logical_id ?? [];
 
     switch (disk?.dev_type) {
       case 'sharedfile':
-        // Only QEMU locks its image files.
-        return instance.hypervisor === 'kvm' ? [{ kind: 'file', path: String(path) }] : [];
+        return [{ kind: 'file', path: String(path) }];
       case 'rbd':
         return [{ kind: 'rbd', pool: findCephPool(config, disk, group) }];
       case 'ext':
-        return [{ kind: 'ext', provider: String(driver) }];
+        return [{ kind: 'ext', provider: String(driver), pool: findProviderPool(disk) }];
+      case 'blockdev':
+        return [{ kind: 'blockdev', path: String(path) }];
+      case 'gluster':
+        return [{ kind: 'gluster' }];
       default:
         return [];
     }

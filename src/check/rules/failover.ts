@@ -34,6 +34,7 @@ import {
   predictNodeFailureHandling,
   predictRecovery,
 } from './prediction.ts';
+import { nameUnexaminedStorage } from './takeover.ts';
 
 /** The checks of what Pacemaker, the agents and the repair planner would do after a failure. */
 export const FAILOVER_CHECKS: Readonly<Record<string, CheckFunction>> = {
@@ -173,7 +174,7 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0) {
     const starting = formatCount(all.length - down.length, 'instance');
-    return ok(`${starting} would start on another node${accepted}${describeUntestedProviders(facts, all)}`);
+    return ok(`${starting} would start on another node${accepted}${describeUnexaminedLocks(facts, all)}`);
   }
 
   const isUntagged = lacksFailoverPolicy(
@@ -184,19 +185,21 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
     : ok('no instance runs');
 }
 
-/** Returns a note on the `ext` providers that the predicted failovers rely on, or an empty text. */
-function describeUntestedProviders(
+/** Returns a note on the storage of predicted failovers whose locks were not examined, or an empty text. */
+function describeUnexaminedLocks(
   { master }: CheckFactsOnMaster,
   predictions: readonly InstanceFailoverPrediction[],
 ): string {
-  const providers = predictions
+  const names = predictions
     .filter(({ kind }) => kind === 'fails-over')
-    .flatMap(({ instance }) => master.needs?.sharedDisks.byInstance.get(instance) ?? [])
-    .filter((disk) => disk.kind === 'ext')
-    .map(({ provider }) => provider);
-  if (providers.length === 0) return '';
+    .flatMap(({ instance, from }) => {
+      const disks = master.needs?.sharedDisks.byInstance.get(instance) ?? [];
+      return disks.map((disk) => nameUnexaminedStorage(disk, master.readiness.get(from)?.value ?? {}));
+    })
+    .filter((name) => name !== undefined);
+  if (names.length === 0) return '';
 
-  return `; only a power cut can test the locks of the ext storage ${formatTruncatedList([...new Set(providers)])}`;
+  return `; only a power cut can test the locks of ${formatTruncatedList([...new Set(names)])}`;
 }
 
 /**

@@ -67,6 +67,12 @@ function assessDisk(
     case 'ext':
       // A provider has no query for this. The administrator vouches for it by declaring it shared.
       return undefined;
+    case 'gluster':
+      // Ganeti mounts the volume only when a guest needs it, so there may be no mount to examine.
+      return undefined;
+    case 'blockdev':
+      // QEMU's lock on a device ends with its node.
+      return undefined;
   }
 }
 
@@ -107,7 +113,7 @@ function describeSilentMount(node: string): TakeoverObstacle {
 
 /** Reports a file whose lock the dead node would leave on the server, where the target would find it. */
 function assessFile(path: string, source: NodeStorage, target: NodeStorage): TakeoverObstacle | undefined {
-  const [from, to] = [source, target].map(({ mounts }) => mounts?.find(({ paths }) => paths.includes(path)));
+  const [from, to] = [source, target].map((storage) => findMount(storage, path));
   if (to === undefined) return describeUnansweredPath(target, path);
 
   if (to.options.includes('ro')) {
@@ -131,15 +137,42 @@ function assessFile(path: string, source: NodeStorage, target: NodeStorage): Tak
   );
 }
 
+function findMount({ mounts }: Pick<NodeStorage, 'mounts'>, path: string): Mount | undefined {
+  return mounts?.find(({ paths }) => paths.includes(path));
+}
+
+/**
+ * Names a disk's storage if its locks cannot be examined, so that `gnt-ha check` can say so.
+ *
+ * Such storage is no obstacle, because no change could make it pass. By default, Gluster releases a dead
+ * client's locks after about 42 s (`server.tcp-user-timeout`), and CephFS within 300 s (`session_autoclose`).
+ */
+export function nameUnexaminedStorage(
+  disk: SharedDisk,
+  source: Pick<NodeStorage, 'mounts'>,
+): string | undefined {
+  if (disk.kind === 'ext') return `the ext storage ${disk.provider}`;
+  if (disk.kind === 'gluster') return 'Gluster';
+
+  const mount = disk.kind === 'file' ? findMount(source, disk.path) : undefined;
+  const isUnexamined = mount !== undefined && classifyLocks(mount) === 'unexamined';
+  return isUnexamined ? `the file system ${mount.type}` : undefined;
+}
+
+/** The file systems whose locks exist only in the node's own kernel, which may also hold those of NFS clients. */
+const LOCAL_FILE_SYSTEMS = ['btrfs', 'ext3', 'ext4', 'overlay', 'tmpfs', 'xfs', 'zfs'];
+
 /**
  * Returns what becomes of QEMU's POSIX locks on a mount, see nfs(5):
  * - `lasting`: the server keeps them until their node boots again;
  * - `local`: the node neither sends them to the server, nor sees the locks of other nodes;
- * - `expiring`: they end by themselves, as with the lease of NFSv4, which ignores `nolock`.
+ * - `expiring`: they end with the node's kernel, or with the lease of NFSv4, which ignores `nolock`;
+ * - `unexamined`: it depends on settings of the server, which the mount does not show.
  */
-function classifyLocks({ type, options }: Mount): 'lasting' | 'local' | 'expiring' {
-  const isBeforeNfs4 = type === 'nfs' && !options.some((option) => option.startsWith('vers=4'));
-  if (!isBeforeNfs4) return 'expiring';
+function classifyLocks({ type, options }: Mount): 'lasting' | 'local' | 'expiring' | 'unexamined' {
+  if (type === 'nfs4' || LOCAL_FILE_SYSTEMS.includes(type)) return 'expiring';
+  if (type !== 'nfs') return 'unexamined';
+  if (options.some((option) => option.startsWith('vers=4'))) return 'expiring';
 
   const isLocal = ['nolock', 'local_lock=all', 'local_lock=posix'].some((option) => options.includes(option));
   return isLocal ? 'local' : 'lasting';

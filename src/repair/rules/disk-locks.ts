@@ -68,6 +68,7 @@ export function adviseOnDiskLock(lock: DiskLock, { name, primary }: RepairInstan
     case 'file':
       return [
         ...advise('The instance starts when the lock ends. On NFSv4, wait for the lease, by default 90 s.'),
+        ...advise('By default, Gluster takes about 42 s, and CephFS up to 300 s.'),
         ...advise(`On NFSv3, boot ${lock.node}. If the lock stays, look for another holder with`, 'lslocks'),
       ];
     case 'rbd':

@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { describe, it } from 'node:test';
-import { findTakeoverObstacle, type NodeStorage } from '../../../../src/check/rules/takeover.ts';
+import {
+  findTakeoverObstacle,
+  type NodeStorage,
+  nameUnexaminedStorage,
+} from '../../../../src/check/rules/takeover.ts';
 import { createRealEnv } from '../../../../src/env/real.ts';
 import type { SharedDisk } from '../../../../src/ganeti/shared-disks.ts';
 import { type CephPoolReport, probeCephPools, probePaths } from '../../../../src/ganeti/storage-probe.ts';
@@ -59,6 +63,16 @@ describe('the takeover of a file', () => {
       assert.equal(assess([FILE], mounted(from), mounted(to))?.risk, risk);
     });
   }
+
+  it('on other network file systems has no obstacle, but its locks are named as unexamined', () => {
+    for (const type of ['ceph', 'fuse.glusterfs', 'cifs']) {
+      assert.equal(assess([FILE], mounted(type), mounted(type)), undefined);
+      assert.equal(nameUnexaminedStorage(FILE, mounted(type)), `the file system ${type}`);
+    }
+
+    assert.equal(nameUnexaminedStorage({ kind: 'gluster' }, {}), 'Gluster');
+    assert.equal(nameUnexaminedStorage(FILE, mounted('nfs4 vers=4.2')), undefined);
+  });
 
   it('on NFSv3 gets the advice of NFSv4 first, and of nolock with its price', () => {
     const remedy = assess([FILE], mounted(NFS3), mounted(NFS3))?.remedy ?? [];
