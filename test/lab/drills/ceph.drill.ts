@@ -23,7 +23,9 @@ import {
 import { killAsPredicted, readStatus, runHaCheck } from './setup-assertions.ts';
 import { runStep } from './steps.ts';
 
-const { drill } = guestDrillsOn({ hasSlowMigrations: false, storage: 'ceph' });
+// When the target of a migration opens the image, the kernel on the source may need ten seconds to get the lock
+// back (drivers/block/rbd.c, rbd_acquire_lock). Ganeti aborts a migration that is ready to end during that stall.
+const { drill } = guestDrillsOn({ hasSlowMigrations: true, storage: 'ceph' });
 
 const RECOVERY_MS = 300_000;
 
