@@ -25,6 +25,7 @@ import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
 import { type RepairPassFailure, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasUninterruptibleExport } from '../repair/rules/blocking-jobs.ts';
+import { computeTimeUntilBypassMs } from '../repair/rules/hanging-storage.ts';
 import { findNeededNodes } from '../repair/rules/needed-nodes.ts';
 import {
   computeNextPassDelayMs,
@@ -181,8 +182,7 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
 
     // After a minimum idle time, the next repair pass begins when the cluster changes or the regular interval
     // ends.
-    const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
-    const nextPassMs = restEndMs + computeNextPassDelayMs(state, pass);
+    const { restEndMs, nextPassMs } = scheduleNextPass(env, state, pass, tookMs);
     const isPassDue = (): boolean =>
       clock.monotonic() >= nextPassMs ||
       !isDeepStrictEqual(problems, runner.listProblems()) ||
@@ -190,6 +190,28 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     const isResting = (): boolean => clock.monotonic() < restEndMs || !isPassDue();
     await runTasksWhile(isResting, { env, owner, state, runner });
   }
+}
+
+/** Returns the monotonic times at which the next repair pass may begin, and at which it is due. */
+function scheduleNextPass(
+  { clock }: Env,
+  state: RepairState,
+  pass: RepairPassReport | undefined,
+  tookMs: number,
+): Record<'restEndMs' | 'nextPassMs', number> {
+  const nowMs = clock.monotonic();
+
+  // Guests whose jobs were canceled stay down until the next pass.
+  if (pass?.hasCanceledJobs === true) return { restEndMs: nowMs, nextPassMs: nowMs };
+
+  const restEndMs = nowMs + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
+  const regularMs = restEndMs + computeNextPassDelayMs(state, pass);
+  if (pass === undefined) return { restEndMs, nextPassMs: regularMs };
+
+  // A start that hangs changes nothing, so only a timer can trigger the pass that bypasses it.
+  // Scenario: `starts-that-hang-on-two-pools-hold-up-no-guest-on-other-storage`.
+  const observedMs = nowMs - (clock.now() - pass.facts.nowMs);
+  return { restEndMs, nextPassMs: Math.min(regularMs, observedMs + computeTimeUntilBypassMs(pass.facts)) };
 }
 
 interface RestContext extends Pick<DaemonTasks, 'runner'> {

@@ -3,17 +3,10 @@
 import type { Env } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { cancelOwnJob } from '../permissions/queue.ts';
-import { isAllowed } from '../permissions/rules/table.ts';
 import type { LogEvent } from '../state/event-log.ts';
-import type { RepairFacts, RepairInstance, RepairJob } from './facts.ts';
-import {
-  explainJobBehindHangingStorage,
-  findHangingStorage,
-  type HangingStorage,
-} from './rules/hanging-storage.ts';
+import type { RepairSnapshot } from './load.ts';
 import { explainObsoleteRepairJob, isUnfinishedRepairJob } from './rules/jobs.ts';
-import { getRepairStepPermissionContext } from './rules/permission.ts';
-import { readRepairTagState } from './tags.ts';
+import { explainReplacement } from './rules/replacement.ts';
 
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 
@@ -28,11 +21,11 @@ type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 export async function cancelObsoleteRepairJobs(
   call: LuxiCall,
   env: Pick<Env, 'log' | 'files' | 'host'>,
-  facts: RepairFacts,
+  { facts, plan }: Pick<RepairSnapshot, 'facts' | 'plan'>,
+  isUnattended: boolean,
 ): Promise<readonly CancelEvent[]> {
   const { jobs, instances } = facts;
   const canceled: CancelEvent[] = [];
-  const hanging = findHangingStorage(facts);
 
   // Begin with the newest job, because canceling a job releases those that depend on it.
   for (const job of jobs.filter(isUnfinishedRepairJob).sort((left, right) => right.id - left.id)) {
@@ -40,7 +33,7 @@ export async function cancelObsoleteRepairJobs(
     if (instance === undefined) continue;
 
     const whyObsolete = job.untouched === true ? explainObsoleteRepairJob(job, instance, facts) : undefined;
-    const text = whyObsolete ?? explainReplacement(job, instance, hanging, facts);
+    const text = whyObsolete ?? explainReplacement(job, instance, { facts, plan, isUnattended });
     if (text === undefined) continue;
 
     // A job of several instances is listed once for each of them.
@@ -55,22 +48,4 @@ export async function cancelObsoleteRepairJobs(
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
   }
   return canceled;
-}
-
-/**
- * Returns why a job is to be replaced. A job is kept while the state of the cluster forbids a new one.
- * Scenario: `a-pause-cancels-no-failover-that-waits-behind-a-slow-start`.
- */
-function explainReplacement(
-  job: RepairJob,
-  instance: RepairInstance,
-  hanging: HangingStorage,
-  facts: RepairFacts,
-): string | undefined {
-  const { step = 'start' } = job;
-  const { active } = readRepairTagState(instance.tags);
-  const context = getRepairStepPermissionContext(instance, step, active, facts);
-  const maySubmit = isAllowed(context, step === 'start' ? 'start-instance' : 'move-instance');
-
-  return maySubmit ? explainJobBehindHangingStorage(job, instance, hanging) : undefined;
 }

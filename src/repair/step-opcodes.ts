@@ -25,6 +25,7 @@ import { isStorageTimeoutError } from '../ganeti/start-errors.ts';
 import { breaksInstancePolicy } from '../placement/rules/broken-rules.ts';
 import type { RepairAction, RepairFacts, RepairInstance } from './facts.ts';
 import { getStorageKind } from './rules/diagnose.ts';
+import type { HangPredictor } from './rules/hanging-storage.ts';
 import { isStartOrFailover } from './rules/jobs.ts';
 import { permitsRepairType } from './rules/policy.ts';
 
@@ -37,6 +38,7 @@ interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits' | 'canFa
   readonly isInSteps?: boolean;
   /** The hanging storage whose starts the job must not wait for. */
   readonly bypassed?: readonly string[];
+  readonly wouldHang?: HangPredictor;
 }
 
 /**
@@ -99,7 +101,7 @@ function buildRateLimits(
 function buildPlainOpcodes(
   action: RepairAction,
   instance: RepairInstance,
-  { iallocator, canFailOverInSteps = false }: StepContext,
+  { iallocator, canFailOverInSteps = false, wouldHang }: StepContext,
   why: JobReason,
 ): readonly Opcode[] {
   const { step, start, target, mirror, retry } = action;
@@ -120,8 +122,9 @@ function buildPlainOpcodes(
       // A failover fails if the primary node cannot close the disks, and locks two nodes while storage hangs.
       // In these cases, just change the primary node in Ganeti's configuration. This would not stop a running
       // guest, so the guest must be known to be down.
-      const needsReassignment =
-        retry?.isStuck === true || (canFailOverInSteps && hasStorageTimedOut(instance));
+      const isRetryFromPrimary = instance.failedStart?.node === primary;
+      const mayHang = hasStorageTimedOut(instance) || (isRetryFromPrimary && wouldHang?.(instance, target));
+      const needsReassignment = retry?.isStuck === true || (canFailOverInSteps && mayHang);
       const mayReassign = needsReassignment && instance.observed.state.kind === 'down';
       if (mayReassign && target !== undefined) return changePrimaryIfStillOnNode(name, primary, target, why);
       return failOverIfPrimaryUnchanged(name, primary, destination, why);

@@ -16,6 +16,7 @@ import type { PermissionContext } from '../permissions/rules/table.ts';
 import { listOpenEvacuations } from '../state/incident-tags.ts';
 import type {
   FailedJobSubmission,
+  HangingStorage,
   RepairAction,
   RepairFacts,
   RepairInstance,
@@ -37,9 +38,9 @@ import {
   orderStartsAndFailovers,
 } from './rules/failover-order.ts';
 import {
-  findHangingStorage,
+  createHangPredictor,
   formatBypassReason,
-  type HangingStorage,
+  type HangPredictor,
   listBypassedStorage,
   nameStorage,
 } from './rules/hanging-storage.ts';
@@ -88,6 +89,7 @@ interface PlanSubmission extends SubmitOptions {
   readonly env: Pick<Env, 'clock'>;
   readonly facts: RepairFacts;
   readonly hanging: HangingStorage;
+  readonly wouldHang: HangPredictor;
   /** The name of the storage that each planned step uses. */
   readonly storageByInstance: ReadonlyMap<string, string>;
   /** The results so far, to which `submitInBatches` appends. */
@@ -120,8 +122,9 @@ export async function submitRepairPlanJobs(
   const results: SubmissionResult[] = [];
   const steps = listPlannedSteps(facts, plan, isUnattended);
   const storageByInstance = new Map(steps.map((step) => [step.instance.name, nameStorageOfStep(step)]));
-  const hanging = findHangingStorage(facts);
-  const submission = { ...options, call, env, facts, hanging, storageByInstance, results };
+  const { hanging } = plan;
+  const wouldHang = createHangPredictor(facts, hanging);
+  const submission = { ...options, call, env, facts, hanging, wouldHang, storageByInstance, results };
   const urgentSteps = steps.filter(({ action }) => isStartOrFailover(action.step));
 
   const stepsOfUpInstances = urgentSteps.filter(({ instance }) => instance.adminState === 'up');
@@ -159,7 +162,7 @@ export async function submitRepairPlanJobs(
  * @returns Whether all of them were sent to luxid and answered. If not, a later pass has to continue.
  */
 async function submitUrgent(submission: PlanSubmission, steps: readonly PlannedStep[]): Promise<boolean> {
-  const priorityClasses = orderStartsAndFailovers(steps, submission.facts);
+  const priorityClasses = orderStartsAndFailovers(steps, submission.facts, submission.wouldHang);
 
   for (const priorityClass of priorityClasses) {
     const hasLuxidAnswered = await submitPriorityClass(submission, priorityClass);
@@ -386,7 +389,7 @@ function requestStepJob(
   earlier: readonly number[],
 ): JobRequest {
   const { instance, action, tags, deferred, because, isInSteps = false } = step;
-  const { facts } = submission;
+  const { facts, wouldHang } = submission;
   const { after, bypassed } = avoidHangingStorage(submission, step, earlier);
   const on = { object: 'instance', name: instance.name } as const;
   const why = toJobReason(submission, action.pending.id, because);
@@ -405,7 +408,7 @@ function requestStepJob(
   const buildOpcodes = (): readonly Opcode[] => {
     const ops = [
       ...changeTags(toTagTarget(on), tags, why),
-      ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps, bypassed }),
+      ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps, bypassed, wouldHang }),
     ];
 
     const reasons = [
@@ -434,17 +437,13 @@ function avoidHangingStorage(
   earlier: readonly number[],
 ): { readonly after: readonly number[]; readonly bypassed: readonly string[] } {
   const listJobsOn = (name: string): readonly number[] => [
-    ...(hanging.get(name) ?? []),
+    ...(hanging.get(name)?.jobs ?? []),
     ...listJobIds(results.filter(({ on }) => storageByInstance.get(on.name) === name)),
   ];
   const storage = nameStorageOfStep(step);
   const bypassed = listBypassedStorage(storage, hanging);
   const bypassedJobs = bypassed.flatMap(listJobsOn);
-  const after = earlier.filter((id) => !bypassedJobs.includes(id));
-  if (step.instance.adminState === 'up') return { after, bypassed };
-
-  // A stopped instance waits for as long as its storage hangs. Its failover could hang with two nodes locked.
-  return { after: [...new Set([...after, ...(hanging.get(storage) ?? [])])], bypassed };
+  return { after: earlier.filter((id) => !bypassedJobs.includes(id)), bypassed };
 }
 
 function nameStorageOfStep({ instance, action }: PlannedStep): string {

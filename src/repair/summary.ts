@@ -229,7 +229,9 @@ export function computeNextPassDelayMs(
 
 /** Whether an instance is due for its failover, but DRBD has not noticed the death of the primary node. */
 function isWaitingForDrbd({ action, subject }: InstanceRepairPlan): boolean {
-  return action.kind === 'repair' && subject.observed.isSecondaryConnected === true;
+  return (
+    action.kind === 'repair' && action.step === 'failover' && subject.observed.isSecondaryConnected === true
+  );
 }
 
 /** Returns the milliseconds after which a repair pass should look at this instance again. */
@@ -287,7 +289,7 @@ export function summarizeRepairPass(
   };
 }
 
-type PassResults = Pick<RepairState, 'open' | 'counts' | 'behind' | 'waits'> & {
+type PassResults = Pick<RepairState, 'open' | 'counts' | 'behind' | 'waits' | 'slowStorage'> & {
   readonly reasons: readonly Problem[];
 };
 
@@ -301,6 +303,7 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number): 
     behind: listOldCopies(facts),
     reasons: collectReasons(pass, waits, nowMs),
     waits,
+    ...(plan.hanging.size > 0 && { slowStorage: [...plan.hanging.keys()] }),
   };
 }
 

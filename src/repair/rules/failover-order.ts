@@ -9,7 +9,7 @@ import type {
   RepairJob,
 } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
-import { HANG_MS, nameStorage } from './hanging-storage.ts';
+import { HANG_MS, type HangPredictor, nameStorage } from './hanging-storage.ts';
 import { isOwnStartOrFailoverJob, isUnfinishedRepairJob } from './jobs.ts';
 import { createRepairPriorityLookup } from './policy.ts';
 
@@ -57,6 +57,7 @@ const MAX_WAIT_MS = 120_000;
 export function orderStartsAndFailovers<Step extends UrgentStep>(
   steps: readonly Step[],
   facts: RepairFacts,
+  wouldHang?: HangPredictor,
 ): readonly FailoverPriorityGroup<Step>[] {
   if (steps.length === 0) return [];
 
@@ -68,7 +69,9 @@ export function orderStartsAndFailovers<Step extends UrgentStep>(
 
     // Ganeti's own failover would keep the dead node locked for as long as the storage hangs.
     // Scenario: `with-failover-hooks-a-file-server-fails-over-before-its-clients`.
-    const wouldHangWithLocks = facts.canFailOverInSteps !== true && hasHangingFile(instance, facts);
+    const wouldHangWithLocks =
+      facts.canFailOverInSteps !== true &&
+      (wouldHang?.(instance) === true || hasHangingFile(instance, facts));
     return instance.adminState === 'up' && !isLocked && !wouldHangWithLocks
       ? importanceOf(instance, undefined).priority
       : -1;

@@ -4,46 +4,95 @@
 // lower priority depend on it. Ganeti cannot change a queued job, so such jobs are canceled and submitted
 // again. The hanging job is never killed, because its start would continue without the instance's lock.
 
-import type { RepairFacts, RepairInstance, RepairJob } from '../facts.ts';
+import { hasAnsweredForInstance } from '../../ganeti/node-requirements.ts';
+import { isAbandonedCallError, isStorageTimeoutError } from '../../ganeti/start-errors.ts';
+import type { HangingStorage, RepairFacts, RepairInstance, RepairJob, StorageWithStarts } from '../facts.ts';
 import { isOwnStartOrFailoverJob, isUnfinishedRepairJob } from './jobs.ts';
 
 /**
  * How long the starts on one storage may make no progress before other guests stop waiting for them. A start
  * normally takes a few seconds, but Ganeti allows 15 minutes for each call to the node (lib/rpc_defs.py).
+ *
+ * This is no proof of a fault, so it raises no alarm: a healthy `rbd map` waits 30 s for a dead client.
  */
 export const HANG_MS = 10_000;
-
-/** The unfinished starts and failovers on each hanging storage, as job IDs by the name of the storage. */
-export type HangingStorage = ReadonlyMap<string, readonly number[]>;
 
 /** Returns the name of the storage that an instance uses when it starts on `node`. */
 export function nameStorage({ sharedStorage, primary }: RepairInstance, node = primary): string {
   return sharedStorage ?? `the disks of ${node}`;
 }
 
-/** Finds each storage on which one of our starts has run for `limitMs`, while no other has succeeded. */
-export function findHangingStorage(
-  { jobs, instances, nowMs }: RepairFacts,
-  limitMs = HANG_MS,
-): HangingStorage {
+/** Finds each storage on which one of our starts has run for `HANG_MS`, while no other has succeeded. */
+export function findHangingStorage(facts: RepairFacts): HangingStorage {
+  const hanging = listStorageWithStarts(facts).filter(({ stalledMs }) => stalledMs >= HANG_MS);
+  return new Map(hanging.map((storage) => [storage.name, storage]));
+}
+
+function listStorageWithStarts({ jobs, instances, nowMs }: RepairFacts): readonly StorageWithStarts[] {
+  if (!jobs.some(isUnfinishedRepairJob)) return [];
+
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   const jobsByStorage = Map.groupBy(jobs.filter(isOwnStartOrFailoverJob), (job) => {
     const instance = byName.get(job.instances[0] ?? '');
     return instance && nameStorage(instance, job.node);
   });
-  const isLongAgo = (timeMs: number): boolean => Math.abs(nowMs - timeMs) >= limitMs;
+  const measureAgeMs = (timeMs = 0): number => Math.abs(nowMs - timeMs);
 
-  const hanging = new Map<string, readonly number[]>();
-  for (const [storage, starts] of jobsByStorage) {
+  const found: StorageWithStarts[] = [];
+  for (const [name, starts] of jobsByStorage) {
     const unfinished = starts.filter(isUnfinishedRepairJob);
-    const hasSlowStart = unfinished.some(({ runningSinceMs = nowMs }) => isLongAgo(runningSinceMs));
-    const hasProgress = starts.some(({ status, endedMs = 0 }) => status === 'success' && !isLongAgo(endedMs));
-    if (storage === undefined || !hasSlowStart || hasProgress) continue;
+    const [oldest] = unfinished
+      .filter(({ runningSinceMs }) => runningSinceMs !== undefined)
+      .sort((left, right) => measureAgeMs(right.runningSinceMs) - measureAgeMs(left.runningSinceMs));
+    if (name === undefined || oldest === undefined) continue;
 
-    const ids = unfinished.map(({ id }) => id);
-    hanging.set(storage, ids);
+    const successesMs = starts.filter(({ status }) => status === 'success').map(({ endedMs }) => endedMs);
+    const stalledMs = Math.min(...[oldest.runningSinceMs, ...successesMs].map(measureAgeMs));
+    found.push({ name, jobs: unfinished.map(({ id }) => id), oldestJob: oldest.id, stalledMs });
   }
-  return hanging;
+  return found;
+}
+
+/** Returns how long after `facts.nowMs` a queued job may next have to bypass a storage, or else infinity. */
+export function computeTimeUntilBypassMs(facts: RepairFacts): number {
+  const queued = facts.jobs.filter((job) => job.isQueued === true && isOwnStartOrFailoverJob(job));
+  if (queued.length === 0) return Number.POSITIVE_INFINITY;
+
+  const remainingMs = listStorageWithStarts(facts)
+    .filter(({ jobs }) => queued.some(({ id }) => !jobs.includes(id)))
+    .map(({ stalledMs }) => HANG_MS - stalledMs);
+  return Math.min(...remainingMs.filter((ms) => ms > 0));
+}
+
+/** How long a start that has timed out speaks against its storage. This bridges the time until its retry. */
+const TIMEOUT_MEMORY_MS = 300_000;
+
+/** Tells whether a job that opens the disks of an instance on a node is likely to hang. */
+export type HangPredictor = (instance: RepairInstance, node?: string) => boolean;
+
+/**
+ * Returns a function that predicts whether a job would hang: a start hangs on the same storage, or has just
+ * timed out there, or the node has found that one of the instance's files does not answer.
+ */
+export function createHangPredictor(
+  { instances, survey, nowMs }: RepairFacts,
+  hanging: HangingStorage,
+): HangPredictor {
+  const suspects = new Set(hanging.keys());
+  for (const instance of instances) {
+    if (instance.failedStart === undefined) continue;
+
+    const { error = '', endedMs = 0, node } = instance.failedStart;
+    const hasTimedOut = isAbandonedCallError(error) || isStorageTimeoutError(error);
+    const isRecent = Math.abs(nowMs - endedMs) < TIMEOUT_MEMORY_MS;
+    if (hasTimedOut && isRecent) suspects.add(nameStorage(instance, node));
+  }
+
+  return (instance, node = instance.secondary ?? instance.primary) => {
+    const hasSilentFile =
+      survey?.answers.has(node) === true && !hasAnsweredForInstance(survey, instance.name, node);
+    return hasSilentFile || suspects.has(nameStorage(instance, node));
+  };
 }
 
 /** Returns the hanging storage that a new job on `storage` bypasses. If `storage` hangs too, that is none. */
@@ -72,5 +121,5 @@ export function explainJobBehindHangingStorage(
   const awaited = listBypassedStorage(nameStorage(instance, job.node), hanging).find(
     (storage) => !job.reasons?.includes(formatBypassReason(storage)),
   );
-  return awaited && `a start hangs on ${awaited}, so it gets a new job that does not wait for that storage`;
+  return awaited && `a start is slow on ${awaited}, so it gets a new job that does not wait for that storage`;
 }

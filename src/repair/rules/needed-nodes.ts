@@ -5,7 +5,6 @@ import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import type { NeededNodes } from '../../state/repair-state.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairPlan } from '../facts.ts';
 import { diagnoseInstance, getStorageKind } from './diagnose.ts';
-import { findHangingStorage } from './hanging-storage.ts';
 import { isStartOrFailover } from './jobs.ts';
 import { findRepairObstacle } from './problems.ts';
 
@@ -39,9 +38,8 @@ export function findNeededNodes(
 
   // Starts that hang keep no node off for long. Their file server may have its disks on that very node.
   // Scenario: `starts-that-hang-do-not-keep-the-node-of-their-file-server-off`.
-  const hanging = findHangingStorage(facts, MAX_START_MS);
   const isStuck = ({ hangingStorage }: InstanceRepairPlan): boolean =>
-    hangingStorage !== undefined && hanging.has(hangingStorage);
+    hangingStorage !== undefined && hangingStorage.stalledMs >= MAX_START_MS;
 
   return {
     offline,

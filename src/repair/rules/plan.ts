@@ -1,6 +1,7 @@
 // Makes the repair plan for all instances, within the nodes' free resources and the limits on parallel
 // repairs.
 
+import { isGuestAbsent } from '../../instances/rules/health.ts';
 import {
   attributeActionToFailedNodes,
   findPermissionRefusal,
@@ -11,6 +12,7 @@ import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { isNextTargetReady } from '../../placement/rules/next-target.ts';
 import { type Placements, placeInstances } from '../../placement/rules/place.ts';
 import type {
+  HangingStorage,
   InstanceRepairPlan,
   RepairAction,
   RepairFacts,
@@ -35,8 +37,13 @@ import {
   hasOtherOnlineNode,
   indexOnlineNodesByNodeGroup,
 } from './diagnose.ts';
-import { findHangingStorage, nameStorage } from './hanging-storage.ts';
-import { indexJobs, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
+import {
+  createHangPredictor,
+  findHangingStorage,
+  type HangPredictor,
+  nameStorage,
+} from './hanging-storage.ts';
+import { indexJobs, isOwnStartOrFailoverJob, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
 import { findWhyRepairStepIsForbidden } from './permission.ts';
 import { listNodesOfInstance, toPlacementFacts, toPlacementRequest } from './placement-requests.ts';
 import {
@@ -104,8 +111,10 @@ function listRetryFallbacks(
 function scheduleRepairs(
   cases: readonly DecidedCase[],
   facts: RepairFacts,
+  hanging: HangingStorage,
 ): readonly InstanceRepairDecision[] {
   const decisions = placeRepairs(cases, facts);
+  const wouldHang = createHangPredictor(facts, hanging);
   const running = countRunning(cases, facts);
   const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
 
@@ -122,16 +131,33 @@ function scheduleRepairs(
     const limitWait = isStartOrFailover(action.step)
       ? running.findZeroLimit()
       : (findCleanup(interrupted, nodes) ?? running.findExceededLimit(nodes));
-    if (limitWait !== undefined) {
-      return createWaitDecision(state, {
-        ...limitWait,
-        because: `${decided.because}; it waits: ${limitWait.because}`,
-      });
+    const wait = limitWait ?? findStorageWait(instance, action, wouldHang);
+    if (wait !== undefined) {
+      return createWaitDecision(state, { ...wait, because: `${decided.because}; it waits: ${wait.because}` });
     }
 
     if (!isStartOrFailover(action.step)) running.add(nodes);
     return placed;
   });
+}
+
+/**
+ * Returns a reason to wait if a move that is not urgent would hang with two nodes locked. A guest that is down
+ * never waits, because the fault may be that of one other guest or node.
+ * Scenario: `a-drain-waits-for-hanging-storage-and-holds-up-no-failover`.
+ */
+function findStorageWait(
+  instance: RepairInstance,
+  { step, target = instance.secondary }: RepairAction,
+  wouldHang: HangPredictor,
+): RepairWaitExplanation | undefined {
+  const canWait =
+    instance.adminState === 'up'
+      ? step === 'migrate' && !isGuestAbsent(instance.observed.state)
+      : step === 'migrate' || step === 'failover';
+  if (!canWait || !wouldHang(instance, target)) return undefined;
+
+  return { wait: 'storage', because: `access to ${nameStorage(instance, target)} seems to be slow` };
 }
 
 /** Whether a step creates disks on nodes that Ganeti's allocator normally chooses. */
@@ -312,21 +338,26 @@ function countRunning(
  * Makes one repair plan for the whole cluster. The result depends only on `facts` and on the repair IDs that
  * `newId` returns.
  */
-export function planRepairPass(facts: RepairFacts, newId: () => string): RepairPlan {
+export function planRepairPass(
+  facts: RepairFacts,
+  newId: () => string,
+  hanging = findHangingStorage(facts),
+): RepairPlan {
   const cases = decideCases(facts, newId);
-  const scheduled = scheduleRepairs(cases, facts);
-  const hanging = findHangingStorage(facts);
-  const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstanceRepairPlan => {
+  const scheduled = scheduleRepairs(cases, facts, hanging);
+  const instances = cases.map(({ instance, policy, diagnosis, decided, jobs }, index): InstanceRepairPlan => {
     const decision = scheduled[index] ?? decided;
     const plan = { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
 
-    const storage = nameStorage(instance);
-    const isWaitingForStorage = instance.observed.state.kind === 'busy' && hanging.has(storage);
-    return isWaitingForStorage ? { ...plan, hangingStorage: storage } : plan;
+    const start = jobs.unfinished.get(instance.name)?.find(isOwnStartOrFailoverJob);
+    const hangingStorage = hanging.get(nameStorage(instance, start?.node));
+    const isWaitingForStorage = instance.observed.state.kind === 'busy' && hangingStorage !== undefined;
+    return isWaitingForStorage ? { ...plan, hangingStorage } : plan;
   });
 
   return {
     instances,
+    hanging,
     healthy: facts.instances.length - instances.length,
     // Expired `suspend` tags were set by the administrator. Check separately that we may remove them now.
     expired: isAllowed(facts.permissionContext, 'housekeeping') ? findExpiredSuspensions(facts) : [],
@@ -400,8 +431,12 @@ const MAX_TAG_ROUNDS = 4;
  * that no repair waits for a separate tag job. To find the step, the function plans again as if the tag
  * changes were already written.
  */
-export function planRepairsWithTagChanges(facts: RepairFacts, newId: () => string): RepairPlan {
-  const current = planRepairPass(facts, newId);
+export function planRepairsWithTagChanges(
+  facts: RepairFacts,
+  newId: () => string,
+  hanging = findHangingStorage(facts),
+): RepairPlan {
+  const current = planRepairPass(facts, newId, hanging);
 
   let ahead = current;
   let instances = facts.instances;
@@ -413,7 +448,7 @@ export function planRepairsWithTagChanges(facts: RepairFacts, newId: () => strin
       const change = changes.get(instance.name);
       return change === undefined ? instance : { ...instance, tags: applyTagChange(instance.tags, change) };
     });
-    ahead = planRepairPass({ ...facts, instances }, newId);
+    ahead = planRepairPass({ ...facts, instances }, newId, hanging);
   }
 
   const aheadByName = new Map(ahead.instances.map((plan) => [plan.instance, plan]));

@@ -73,7 +73,7 @@ export function describeInstanceProblemCause(plan: InstanceRepairPlan): string {
 }
 
 function describeSituation({ diagnosis, because, state, hangingStorage }: InstanceRepairPlan): string {
-  if (hangingStorage !== undefined) return `${diagnosis.because}; a start hangs on ${hangingStorage}`;
+  if (hangingStorage !== undefined) return `${diagnosis.because}; a start is slow on ${hangingStorage.name}`;
   if (diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear') return diagnosis.because;
 
   const isComplete = diagnosis.kind === 'healthy' || because.includes(diagnosis.because);
@@ -192,7 +192,7 @@ function toInstanceCause(plan: InstanceRepairPlan, remedy: Remedy): string {
 
   // The diagnosis of a busy instance may contain a job ID, which would prevent grouping. Use the primary node
   // as the key instead.
-  const fault = observed.kind === 'busy' ? (plan.hangingStorage ?? subject.primary) : diagnosis.because;
+  const fault = observed.kind === 'busy' ? (plan.hangingStorage?.name ?? subject.primary) : diagnosis.because;
 
   // Group blocked instances regardless of their repair policy, because their messages do not mention it.
   const isOnlyBlocked = diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear';

@@ -12,7 +12,7 @@ import { runPrinting } from './scenario-output.ts';
 /** By scenario: a command, and its answer at each run. */
 const ANSWERS: Readonly<Record<string, Readonly<Record<string, readonly RegExp[]>>>> = {
   'a-guest-keeps-its-memory-while-its-start-hangs': {
-    'h1 why db': [/in progress: .*a start hangs on the folder /],
+    'h1 why db': [/in progress: .*a start is slow on the folder /],
   },
   'why-answers-for-an-instance-in-each-state': {
     'h1 why web': [/^web is not running.*in progress: job \d/s, /^web is running on h1.*after h4 went down/s],

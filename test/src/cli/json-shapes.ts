@@ -261,6 +261,7 @@ const WAIT = v.picklist([
   'other-job',
   'retry-later',
   'node-return',
+  'storage',
   'no-resources',
   'limit-cluster',
   'limit-node',

@@ -9,7 +9,19 @@ import { formatTargetNodeReason } from '../../../src/repair/rules/jobs.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, permissionContextWith } from '../permissions/contexts.ts';
-import { clusterOf, instance, job, NOW, offliningBy, P, planned, STATES, withNode } from './small-cluster.ts';
+import {
+  clusterOf,
+  INSTANCE_STATES,
+  instance,
+  job,
+  NOW,
+  offliningBy,
+  P,
+  planned,
+  STATES,
+  withNode,
+  withObserved,
+} from './small-cluster.ts';
 
 const ALLOWED = `${P}failover`;
 const PENDING = `${P}pending:failover:abc:${NOW}:`;
@@ -205,7 +217,49 @@ describe('a start that hangs', () => {
   it('keeps the failover of a stopped instance on its storage from locking nodes', async () => {
     const old = inPool({ ...IMPORTANT, tags: [ALLOWED, `${P}pending:failover:x:${NOW - 600}:90`] });
     const facts = inSteps([old, inPool(STOPPED)], 8, [hangingFor(600)]);
-    assert.deepEqual((await submit(facts, DAEMON)).order, ['stopped 90']);
+    assert.deepEqual((await submit(facts, DAEMON)).opcodes, ['TAGS_SET']);
+  });
+
+  const onCeph = (name: string, given: Partial<RepairInstance>) =>
+    inPool(instance(name, { template: 'rbd', tags: [ALLOWED, PENDING], ...given }));
+
+  it('holds back a migration for five minutes after it has timed out', async () => {
+    const opcodesAfter = async (seconds: number) => {
+      const failedStart = job(90, {
+        error: 'Error 28: Operation timed out',
+        endedMs: (NOW - seconds) * 1_000,
+      });
+      const guests = [onCeph('shop', { tags: [], failedStart }), onCeph('web', { primary: 'h2.lab.test' })];
+      return String((await submit(inSteps(guests))).opcodes);
+    };
+    assert.doesNotMatch(await opcodesAfter(299), /MIGRATE/);
+    assert.match(await opcodesAfter(300), /MIGRATE/);
+  });
+
+  it('makes a retry between living nodes on its storage run in steps', async () => {
+    const primary = 'h4.lab.test';
+    const failedStart = unfinished(80, 'web', {
+      status: 'failed',
+      repair: 'abc',
+      step: 'start',
+      node: primary,
+      endedMs: NOW * 1_000,
+    });
+    const opcodesAfter = async (seconds: number) => {
+      const guests = [inPool(IMPORTANT), onCeph('web', { primary, failedStart })];
+      const facts = inSteps(guests, 8, [failedStart, hangingFor(seconds)]);
+      return String(
+        (await submit(withObserved(facts, { state: INSTANCE_STATES.down, mirror: 'none' }))).opcodes,
+      );
+    };
+    assert.match(await opcodesAfter(9), /FAILOVER$/);
+    assert.match(await opcodesAfter(10), /SET_PARAMS STARTUP$/);
+  });
+
+  it('puts the failovers on its storage last if the site has failover hooks', async () => {
+    const next = inPool(down('next', { tags: [ALLOWED, 'ocf:repair:priority:70'] }));
+    const facts = clusterOf([inPool(IMPORTANT), next, WEB], { jobs: [hangingFor(10)] });
+    assert.deepEqual((await submit(facts)).order, ['web', 'next 1']);
   });
 });
 

@@ -14,7 +14,17 @@ import type { RepairPassFailure, RepairPassReport } from '../../../src/repair/pa
 import { computeNextPassDelayMs, summarizeRepairPass } from '../../../src/repair/summary.ts';
 import { IDLE_REPAIR_STATE, type RepairState } from '../../../src/state/repair-state.ts';
 import { permissionContextWith } from '../permissions/contexts.ts';
-import { clusterOf, instance, job, NOW_MS, P, passOf, STATES } from './small-cluster.ts';
+import {
+  clusterOf,
+  INSTANCE_STATES,
+  instance,
+  job,
+  NOW_MS,
+  P,
+  passOf,
+  STATES,
+  withObserved,
+} from './small-cluster.ts';
 
 const POLICY = { clusterTags: [`${P}reinstall`] };
 const PENDING = { tags: [`${P}pending:failover:once:1600000000:`] };
@@ -246,4 +256,39 @@ describe('after a complete pass', () => {
 
 it('after a refused pass the next one is due after 5 s', () => {
   assert.equal(computeNextPassDelayMs(summarizeRepairPass(LAST, NO_REPLY, NOW_MS), undefined), 5_000);
+});
+
+it('only a failover makes the daemon poll for DRBD each second', () => {
+  const delayOn = (primary: string): number => {
+    const facts = clusterOf([
+      instance('web1', { ...PENDING, template: 'drbd', primary, secondary: 'h3.lab.test' }),
+    ]);
+    const pass = passOf(
+      withObserved(facts, { state: INSTANCE_STATES.down, mirror: 'none', isSecondaryConnected: true }),
+    );
+    return computeNextPassDelayMs({ open: true, waits: [], atMs: NOW_MS }, pass);
+  };
+  assert.deepEqual(['h1.lab.test', 'h4.lab.test'].map(delayOn), [1_000, 5_000]);
+});
+
+it('a slow start is a problem only after two minutes, and the advice names the running job', () => {
+  const start = { status: 'unfinished', repair: 'once', step: 'failover' } as const;
+  const guests = ['web1', 'web2'].map((name) =>
+    instance(name, { ...PENDING, template: 'rbd', sharedStorage: 'Ceph' }),
+  );
+  const jobs = [
+    job(7, { ...start, isQueued: true }),
+    job(8, { ...start, instances: ['web2'], runningSinceMs: NOW_MS - 40_000 }),
+  ];
+  const state = { ...INSTANCE_STATES.busy, job: 7, isAbsent: true };
+  const pass = {
+    kind: 'ok',
+    value: passOf(withObserved(clusterOf(guests, { jobs }), { state, mirror: 'none' })),
+  } as const;
+
+  const early = summarizeRepairPass({ ...IDLE_REPAIR_STATE, atMs: 0 }, pass, NOW_MS);
+  assert.deepEqual(early.reasons, []);
+
+  const late = summarizeRepairPass(early, pass, NOW_MS + 120_000);
+  assert.match(String(late.reasons.map(formatProblem)), /^GNH433 web1.*is slow on Ceph.*gnt-job info 8$/);
 });
