@@ -130,7 +130,7 @@ export function decideNextStartAttempt(
   const isResting = hasJobEndedWithin(last, backoffMs, facts.nowMs);
 
   if (diagnosis.step === 'start' && mustRetryOnSameNode(failedStart)) {
-    const isDue = last.hasLockEnded === true || !isResting;
+    const isDue = last.hasLockEnded === true || isWithdrawn(failures) || !isResting;
     return isDue ? { kind: 'go' } : { kind: 'wait', ...wait };
   }
 
@@ -263,22 +263,23 @@ function isStuck({ error = '' }: RepairJob): boolean {
 }
 
 /**
- * Whether the last failover job may be retried without a backoff. This applies in two cases:
- * - The job was lost in a failure of the master.
- * - It was canceled before it began, for example to avoid a locked node.
+ * Whether the last job may be retried without a backoff. This applies in two cases:
+ * - A failover was lost in a failure of the master.
+ * - A start or failover was canceled before it began, for example to avoid a locked node or hanging storage.
  *
  * If the same case keeps recurring, the result is false.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
 function isWithdrawn(failures: readonly RepairJob[]): boolean {
-  if (failures.at(-1)?.step !== 'failover') return false;
+  const step = failures.at(-1)?.step;
+  if (step !== 'failover' && step !== 'start') return false;
 
   const cancels = countTrailingMatchingJobs(
     failures,
     ({ status, untouched }) => status === 'canceled' && untouched === true,
   );
   const deaths = countTrailingMatchingJobs(failures, ({ hasDied }) => hasDied === true);
-  return (cancels > 0 && cancels <= MAX_STARTS) || deaths === 1;
+  return (cancels > 0 && cancels <= MAX_STARTS) || (step === 'failover' && deaths === 1);
 }
 
 /** Decides in which order to retry the nodes on which the guest has failed to start. */

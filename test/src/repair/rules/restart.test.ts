@@ -78,6 +78,12 @@ describe('an instance that does not start', () => {
     assert.equal(nextNode([on(NODE, 21), on(H4, 20, refused)]), H4);
   });
 
+  it('gets a new job at once if its start was canceled in the queue, unless that keeps happening', () => {
+    const canceled = on(NODE, 1, { status: 'canceled', untouched: true });
+    assert.equal(nextNode([canceled]), 'start');
+    assert.equal(nextNode([canceled, canceled, canceled, canceled]), 'retry-later');
+  });
+
   it('blames its own node if that cannot close its disks', () => {
     const stuck = { error: 'Cannot close instance disks on node h3' };
     assert.equal(nextNode([on(NODE, 2), on(H4, 1, stuck)]), H4);
