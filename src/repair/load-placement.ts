@@ -16,6 +16,15 @@ import { listPlacementRequests, needsNodeCapacityQuery, planRepairsWithTagChange
 /** The timeout for the query of Ganeti's locks. Without an answer, no node counts as locked. */
 const LOCKS_TIMEOUT_MS = 3_000;
 
+/**
+ * The shortest timeout for the query of the nodes' free resources, which busy nodes answered after 4 s.
+ *
+ * Giving up earlier would save no time, because Ganeti's own failover, which is then used, asks the nodes again.
+ * It also keeps the dead node locked while its start hangs.
+ * Scenario: `busy-nodes-do-not-let-a-hanging-pool-hold-up-a-failover`.
+ */
+const MIN_RESOURCES_TIMEOUT_MS = 10_000;
+
 type PlanningInput = Pick<RepairInputs, 'facts' | 'instancesSnapshot' | 'living'>;
 
 /**
@@ -97,10 +106,10 @@ export async function loadPlacementFacts(
 ): Promise<RepairFacts> {
   // Leave out silent nodes. luxid would wait for a hung noded, and we would get no report at all.
   const nodes = living.filter((name) => snapshot.answers.get(name)?.kind !== 'no-reply');
+  const timeoutMs = Math.max(MIN_RESOURCES_TIMEOUT_MS, computeRequirementsTimeoutMs(moving.length));
+
   const [answer, survey] = await Promise.all([
-    withLuxi(env, computeRequirementsTimeoutMs(moving.length), (call) =>
-      observeInstanceDistribution(call, snapshot, { nodes, moving }),
-    ),
+    withLuxi(env, timeoutMs, (call) => observeInstanceDistribution(call, snapshot, { nodes, moving })),
     checkRequirementsOnNodes(env, snapshot.access?.config, nodes, moving),
   ]);
 

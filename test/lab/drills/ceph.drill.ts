@@ -164,7 +164,8 @@ async function waitForPrediction(
     const report = await runHaCheck(lab, '--fail', victim);
     const instances = report.prediction?.instances ?? [];
     const found = instances.map(({ instance, protection }) => [shortName(instance), protection]);
-    assert.deepEqual(Object.fromEntries(found), wanted, JSON.stringify(instances));
+    console.log(`check --fail ${victim}: ${JSON.stringify(instances)}`);
+    assert.deepEqual(Object.fromEntries(found), wanted);
     return report;
   };
   return await lab.waitFor(`the prediction for ${victim}`, ask, 120_000, 3_000);

@@ -78,7 +78,7 @@ export function getLiveQueryDelayMs(
     }
 
     const isNodedHung = ganetiHost.daemons.has('ganeti-noded') && !isWorking(ganetiHost, 'ganeti-noded');
-    return isNodedHung ? NODED_TIMEOUT_MS : 0;
+    return isNodedHung ? NODED_TIMEOUT_MS : (ganeti.faults.surveyMs ?? 0);
   });
   return Math.max(0, ...waits);
 }

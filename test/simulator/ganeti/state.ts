@@ -255,7 +255,7 @@ export interface GanetiFaults {
   postHookMs?: Readonly<Record<string, number>>;
   /** The time that noded needs to start an instance, by the instance's full name. */
   startMs?: Readonly<Record<string, number>>;
-  /** How long each node needs to say which files it has. */
+  /** How long each node needs to say which files and how much free memory it has. */
   surveyMs?: number;
   /** The storage that hangs (see `identifyStorage`), except while the instance `server` runs. */
   hangingStorage?: Map<string, { readonly server: string | undefined }>;

@@ -135,7 +135,7 @@ export const instanceVerbs: Verbs = {
   'surveys-take': {
     usage: 'DURATION',
     description:
-      'each node takes DURATION to report whether it has the files and bridges that instances need',
+      'each node takes DURATION to report its free memory, and whether it has the files and bridges that instances need',
     act: ({ ganeti: { faults } }, [duration = '']) => {
       faults.surveyMs = parseDurationArgument(duration);
     },
