@@ -50,9 +50,10 @@ export function adviseOnUnhealthyInstance(
 
   // The instance's own job may only be queued behind the one that hangs.
   if (plan.hangingStorage !== undefined) {
+    const { node = 'the target node', oldestJob } = plan.hangingStorage;
     return advise(
-      'If this lasts over a minute, check that storage. To see the oldest start, run',
-      `gnt-job info ${plan.hangingStorage.oldestJob}`,
+      `If this lasts over a minute, check that storage from ${node}. To see the oldest start, run`,
+      `gnt-job info ${oldestJob}`,
     );
   }
 

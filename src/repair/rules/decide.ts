@@ -33,6 +33,7 @@ import { getRepairTypeOfStep, mayStartRepair, permitsRepairType } from './policy
 import {
   describeFailedAttempts,
   describeJobOutcome,
+  divertStartFromSilentMount,
   explainWhyInstanceCannotMove,
   findRepairIdOfRecentRestart,
   listFailedStartAttempts,
@@ -42,7 +43,7 @@ import { decideNextRepairAttempt, mayBeReinstallJob, mayJobHaveLeftEmptyDisks } 
 
 /** Everything that is known about one instance, as the input of the decision about its repair. */
 export interface InstanceRepairFacts
-  extends Pick<RepairFacts, 'nowMs' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
+  extends Pick<RepairFacts, 'nowMs' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes' | 'survey'> {
   /**
    * Why no new repair step may begin (a pause, for example), as text for the administrator. It is undefined
    * if a step may begin.
@@ -423,7 +424,8 @@ function decidePendingRepair(
   }
   if (next.kind === 'wait') return createWaitDecision('pending', next);
 
-  const { step, because } = next.instead ?? diagnosis;
+  const attempt = divertStartFromSilentMount(next, { ...pending, jobs: known }, diagnosis, instanceCase);
+  const { step, because } = attempt.instead ?? diagnosis;
   const nodeWait = findNodeReturnWait({ step, because }, pending, known, instanceCase);
   if (nodeWait !== undefined) return createWaitDecision('pending', nodeWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
@@ -436,7 +438,7 @@ function decidePendingRepair(
   if (step === 'reinstall' && isStartTagWrong) return saveAdminState(pending, isUp, because);
 
   const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
-  const retry = next.retry && { retry: next.retry };
+  const retry = attempt.retry && { retry: attempt.retry };
   return { state: 'pending', action: { ...action, ...retry }, because };
 }
 

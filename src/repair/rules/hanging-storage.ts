@@ -48,7 +48,13 @@ function listStorageWithStarts({ jobs, instances, nowMs }: RepairFacts): readonl
 
     const successesMs = starts.filter(({ status }) => status === 'success').map(({ endedMs }) => endedMs);
     const stalledMs = Math.min(...[oldest.runningSinceMs, ...successesMs].map(measureAgeMs));
-    found.push({ name, jobs: unfinished.map(({ id }) => id), oldestJob: oldest.id, stalledMs });
+    found.push({
+      name,
+      jobs: unfinished.map(({ id }) => id),
+      oldestJob: oldest.id,
+      node: oldest.node,
+      stalledMs,
+    });
   }
   return found;
 }

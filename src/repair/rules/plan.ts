@@ -385,9 +385,9 @@ export function needsNodeCapacityQuery({ instances }: RepairPlan): boolean {
 function buildCases(facts: RepairFacts): readonly RankedCase[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createRepairPriorityLookup(facts);
-  const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
+  const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes, survey } = facts;
   const onlineNodes = indexOnlineNodesByNodeGroup(nodes);
-  const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
+  const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes, survey };
 
   const cases: RankedCase[] = [];
   for (const instance of facts.instances) {

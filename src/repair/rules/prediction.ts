@@ -30,7 +30,7 @@ export const FAILOVER_RISK_TEXTS = {
   'repairs-stopped': 'no repair may start',
   'backup-runs': 'a backup locks all nodes, and may not be ended',
   blocked: 'its repair is blocked',
-  unknown: 'a node has not answered',
+  unknown: 'a node or its storage has not answered',
 } as const;
 
 export type FailoverRisk = keyof typeof FAILOVER_RISK_TEXTS;

@@ -1,5 +1,6 @@
 // Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
+import { hasAnsweredForInstance } from '../../ganeti/node-requirements.ts';
 import { isAbandonedCallError } from '../../ganeti/start-errors.ts';
 import { orderFailedTargets, type TargetFailure } from '../../placement/rules/next-target.ts';
 import type {
@@ -89,8 +90,8 @@ function hasRunAfter(job: RepairJob, next: RepairJob | undefined, nowMs: number)
 }
 
 /** What is needed, besides the earlier jobs, to decide when and where a repair is tried again. */
-export interface RepairRetryFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
-  readonly instance: Pick<RepairInstance, 'primary' | 'failedStart'>;
+export interface RepairRetryFacts extends Pick<RepairFacts, 'nowMs' | 'nodes' | 'survey'> {
+  readonly instance: Pick<RepairInstance, 'name' | 'primary' | 'failedStart'>;
   readonly policy: RepairPolicy;
   /** Why the instance must not leave its primary node, or undefined if it may. */
   readonly noMove?: string | undefined;
@@ -150,6 +151,53 @@ function mustRetryOnSameNode(failedStart: RepairJob | undefined): boolean {
   // The node may still complete a start that has timed out. A failover would also hang with two nodes locked.
   // Scenario: `a-start-that-times-out-stays-on-its-node-and-holds-up-no-failover`.
   return isAbandonedCallError(failedStart?.error ?? '');
+}
+
+type DueAttempt = Extract<NextRepairAttempt, { kind: 'go' }>;
+
+/**
+ * Turns a start that is due into a failover, if the instance's files do not answer on its primary node but do
+ * on another. A start that hangs cannot be taken back, so this has to be decided beforehand.
+ * Scenario: `a-crashed-guest-leaves-a-node-whose-mount-hangs`.
+ *
+ * @param repair The type and the ended jobs of the pending repair.
+ */
+export function divertStartFromSilentMount(
+  attempt: DueAttempt,
+  { type, jobs }: { readonly type: RepairType; readonly jobs: readonly RepairJob[] },
+  diagnosis: RepairableDiagnosis,
+  facts: RepairRetryFacts,
+): DueAttempt {
+  const { survey, nodes, instance } = facts;
+  const { name, primary, failedStart } = instance;
+  const isMountSilent = survey?.answers.has(primary) && !hasAnsweredForInstance(survey, name, primary);
+  if (!isMountSilent) return attempt;
+
+  const mayFailOver =
+    diagnosis.escape?.kind === 'possible' &&
+    diagnosis.escape.step === 'failover' &&
+    explainWhyInstanceCannotMove(diagnosis, type, facts) === undefined;
+  const mayHaveWriter = failedStart?.lock?.kind === 'unknown' || jobs.some(mayStartOutliveJob);
+  if (!mayFailOver || mayHaveWriter) return attempt;
+
+  // The primary node could not close the disks, so the failover must not ask it to.
+  if (attempt.retry !== undefined) return { ...attempt, retry: { ...attempt.retry, isStuck: true } };
+
+  const hasFailedOn = (node: string): boolean =>
+    jobs.some((job) => job.node === node && job.status === 'failed');
+  const avoided = [...nodes.keys()].filter(
+    (node) => hasFailedOn(node) || !hasAnsweredForInstance(survey, name, node),
+  );
+  return {
+    kind: 'go',
+    instead: { step: 'failover', because: `${diagnosis.because}, and its files do not answer there` },
+    retry: { tried: avoided, resting: avoided, isStuck: true, otherwise: 'start' },
+  };
+}
+
+/** Whether a job has ended without the answer of its node, which may therefore still start the guest. */
+function mayStartOutliveJob({ status, hasDied, error = '' }: RepairJob): boolean {
+  return status === 'gone' || hasDied === true || isAbandonedCallError(error);
 }
 
 /** Whether a failed job speaks against one node. Until QEMU's log is read, the cause may be a lock instead. */

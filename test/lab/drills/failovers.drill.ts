@@ -82,6 +82,9 @@ drill(
     const submit = async (command: string): Promise<string> =>
       /JobID: (\d+)/.exec(await run(`${command} 2>&1`))?.[1] ?? assert.fail(`no job: ${command}`);
     const statusOf = (job: string): Promise<string> => run(`gnt-job list --no-headers -o status ${job}`);
+
+    // The watcher must not start the guests before ganeti-ha does.
+    await run('systemctl stop cron');
     const delay = await submit(`gnt-debug delay --submit --no-master -n ${second} 600`);
     await lab.waitFor('the lock', async () => (await statusOf(delay)) === 'running', 30_000, 500);
     const migration = await submit(`gnt-instance migrate -f --submit -n ${second} shop`);
@@ -90,6 +93,7 @@ drill(
     for (const name of ['shop', 'wiki']) await client.waitUntilHeard(name, { on: third, timeoutMs: 120_000 });
     assert.deepEqual([await statusOf(migration), await statusOf(change)], ['error', 'waiting']);
     for (const job of [change, delay]) await run(`gnt-job cancel --kill --yes-do-it ${job}`);
+    await run('systemctl start cron');
 
     await run(
       `mkdir -p ${POST_HOOKS}; printf '#!/bin/sh\\nsleep 600\\n' >${POST_HOOKS}/slow; chmod +x ${POST_HOOKS}/slow`,

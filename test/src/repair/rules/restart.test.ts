@@ -60,6 +60,42 @@ const on = (node: string, seconds: number, rest: Partial<RepairJob> = {}): Parti
   ...rest,
 });
 
+describe('a crashed instance whose file does not answer on its node', () => {
+  function withSilentFile(facts: RepairFacts, silentNodes = [NODE]): RepairFacts {
+    const answers = new Map(
+      [NODE, H4].map((node) => [node, { missing: [], unanswered: silentNodes.includes(node) ? ['/d'] : [] }]),
+    );
+    const needs = { ofInstances: new Map([['web1', ['/d']]]), preallocating: new Set<string>() };
+    return { ...facts, survey: { needs, answers } };
+  }
+
+  /** Returns the next step after a start that has failed in the given way. */
+  function nextAfter(failure: Partial<RepairJob>): string | undefined {
+    const failed = { ...FAILED, ...failure };
+    return next(withSilentFile(crashed([failed], { failedStart: job(1, failed) })));
+  }
+
+  it('fails over, also while it waits for the lock of a dead node', () => {
+    assert.equal(next(withSilentFile(crashed([]))), 'failover');
+    assert.equal(nextAfter({ lock: { kind: 'file', node: 'h1.lab.test' } }), 'failover');
+  });
+
+  it('stays if the file answers nowhere, or its policy allows no failover', () => {
+    assert.equal(next(withSilentFile(crashed([]), [NODE, H4])), 'start');
+    assert.equal(next(withSilentFile(crashed([], {}, 'fix-storage'))), 'start');
+  });
+
+  it('does not repeat a failover that has failed', () => {
+    assert.equal(nextAfter(on(H4, 1)), 'start');
+  });
+
+  it('stays if an unknown process has the lock, or an earlier start may still succeed', () => {
+    assert.equal(nextAfter({ lock: { kind: 'unknown' } }), 'start');
+    assert.equal(nextAfter({ error: 'Error 28: Operation timed out' }), 'start');
+    assert.equal(nextAfter({ hasDied: true }), 'start');
+  });
+});
+
 describe('an instance that does not start', () => {
   it('tries each other node at once, and then waits', () => {
     assert.equal(nextNode([on(NODE, 1)]), H4);
