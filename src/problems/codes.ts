@@ -117,7 +117,7 @@ export const Reason = {
   diagnosisFailed: 'GNH421',
   instanceRunsTwice: 'GNH430',
   migrationInterrupted: 'GNH431',
-  instanceLocationUnknown: 'GNH432',
+  instanceStateUnknown: 'GNH432',
   instanceDown: 'GNH433',
   otherCopyUnusable: 'GNH434',
   mirrorBehind: 'GNH435',

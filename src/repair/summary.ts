@@ -78,7 +78,7 @@ const CODES_BY_URGENCY = [
   Reason.migrationInterrupted,
   Reason.repairNodeMayBeUp,
   Reason.lastGoodCopy,
-  Reason.instanceLocationUnknown,
+  Reason.instanceStateUnknown,
   Reason.instanceDown,
   Reason.invalidRepairTag,
   Reason.noResources,

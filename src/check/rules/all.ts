@@ -22,6 +22,7 @@ import { type CheckStatus, type Finding, PROBLEM_STATUSES } from './finding.ts';
 import { GANETI_CHECKS } from './ganeti.ts';
 import { PACEMAKER_CHECKS } from './pacemaker.ts';
 import { predictNodeFailureHandling, predictRecovery } from './prediction.ts';
+import { listSilentDiskProblems } from './silent-disks.ts';
 
 interface CheckResult extends Finding {
   /** The stable name of the check, which monitoring and the documentation refer to. */
@@ -223,11 +224,14 @@ export function summarizeCheckForHealthStatus(
   const hasPredictedRisk = risks.some((risk) => risk !== undefined);
   const best = findBestProtection(facts, report, hasPredictedRisk);
 
+  const ofChecks = [...selectUnreported(facts, failed, risks), ...due].map(toProblem);
+  const ofDisks = listSilentDiskProblems(facts.master);
+  const hasFindings = failed.length + due.length + ofDisks.length > 0;
+
   return {
-    problems: [...selectUnreported(facts, failed, risks), ...due].map(toProblem),
+    problems: [...ofChecks, ...ofDisks],
     results: report.results.map(({ id, status }) => ({ id, status })),
-    isSettled:
-      failed.length + due.length === 0 && recoveries.every(({ protection }) => protection !== 'unknown'),
+    isSettled: !hasFindings && recoveries.every(({ protection }) => protection !== 'unknown'),
     protections: recoveries.map(({ instance, protection }) => [
       instance,
       protection === 'protected' ? best : protection,

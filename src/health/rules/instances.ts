@@ -86,7 +86,7 @@ export interface LastClusterCheckResult {
   readonly basis: { readonly cluster: string; readonly instances: string };
   /** When the check queried the nodes and the fence devices, as this host's uptime in milliseconds. */
   readonly askedMs: number;
-  /** A problem for each failed check, unless `gnt-ha status` already reports the cause. */
+  /** The silent disks, and each failed check whose cause `gnt-ha status` does not report already. */
   readonly problems: readonly Problem[];
   /**
    * Whether no check has failed, and the failover of every instance could be predicted.

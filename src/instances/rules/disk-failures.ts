@@ -69,7 +69,7 @@ export function findDiskProblem(name: string, guests: readonly Guest[]): Problem
   if (diskFailures === null) {
     const text = `${name}: its QEMU on ${node} does not say whether its disk requests succeed`;
     const remedy = advise(`Check whether the storage of ${node} hangs.`);
-    return { ...common, code: Reason.instanceLocationUnknown, text, remedy };
+    return { ...common, code: Reason.instanceStateUnknown, text, remedy };
   }
   if (diskFailures.length === 0) return undefined;
 

@@ -89,7 +89,7 @@ const SILENCES: readonly Problem['code'][] = [
   Reason.nodedSilent,
   Reason.confdSilent,
   Reason.diagnosisFailed,
-  Reason.instanceLocationUnknown,
+  Reason.instanceStateUnknown,
 ];
 
 /** Whether a problem reports a silent node that one of the `faults` of the primary network explains. */

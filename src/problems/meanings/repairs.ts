@@ -90,9 +90,9 @@ export const REPAIR_REASON_CODE_DEFINITIONS = {
     is: ['of-guests'],
     afterMs: 30_000,
   },
-  [Reason.instanceLocationUnknown]: {
+  [Reason.instanceStateUnknown]: {
     severity: 'warning',
-    title: 'location of an instance unknown',
+    title: 'state of an instance unknown',
     origin: 'daemon',
     is: ['of-guests', 'absence'],
     afterMs: 30_000,

@@ -33,7 +33,7 @@ export const REASON_CODE_BY_REPAIR_OBSTACLE: Partial<
   stopped: Reason.repairsStopped,
   'runs-twice': Reason.instanceRunsTwice,
   migration: Reason.migrationInterrupted,
-  'not-observed': Reason.instanceLocationUnknown,
+  'not-observed': Reason.instanceStateUnknown,
   'not-running': Reason.instanceDown,
   'node-off': Reason.instanceDown,
   'old-copy': Reason.otherCopyUnusable,
@@ -157,7 +157,7 @@ function chooseOverdueCode(
   if (codes.includes(Reason.repairNodeMayBeUp)) return Reason.repairNodeMayBeUp;
   if (adminState !== 'up' || !isGuestAbsent(observed.state)) return Reason.repairTooSlow;
   return toInstanceStateForDisplay(observed.state) === 'unknown'
-    ? Reason.instanceLocationUnknown
+    ? Reason.instanceStateUnknown
     : Reason.instanceDown;
 }
 

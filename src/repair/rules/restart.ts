@@ -170,7 +170,9 @@ export function divertStartFromSilentMount(
 ): DueAttempt {
   const { survey, nodes, instance } = facts;
   const { name, primary, failedStart } = instance;
-  const isMountSilent = survey?.answers.has(primary) && !hasAnsweredForInstance(survey, name, primary);
+  if (survey === undefined) return attempt;
+
+  const isMountSilent = survey.answers.has(primary) && !hasAnsweredForInstance(survey, name, primary);
   if (!isMountSilent) return attempt;
 
   const mayFailOver =

@@ -111,7 +111,7 @@ describe('an instance has a problem', () => {
   it('if its QEMU gives no block statistics', () => {
     assert.equal(
       findDiskProblem('web', [{ ...guest, diskFailures: null }])?.code,
-      Reason.instanceLocationUnknown,
+      Reason.instanceStateUnknown,
     );
   });
 

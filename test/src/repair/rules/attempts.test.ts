@@ -16,7 +16,7 @@ function after(
   const facts = {
     nowMs: NOW * 1_000,
     nodes: new Map(),
-    instance: { primary: 'h3' },
+    instance: { name: 'web1', primary: 'h3' },
     policy: { kind: 'none' },
   } as const;
   const next = decideNextRepairAttempt(ended, pending, { kind: 'broken', step, type, because: '' }, facts);
