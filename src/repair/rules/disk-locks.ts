@@ -60,11 +60,16 @@ export function describeDiskLock(lock: DiskLock): string {
 export function adviseOnDiskLock(lock: DiskLock, { name, primary }: RepairInstance): Remedy {
   switch (lock.kind) {
     case 'unknown':
-      return advise(
-        'Do not break the lock. The instance starts when its holder ends. To find that, run',
-        'lslocks',
-        'each host that mounts the storage',
-      );
+      return [
+        ...advise(
+          'Do not break the lock. The instance starts when its holder ends. To find that, run',
+          'lslocks',
+          'each host that mounts the storage',
+        ),
+        ...advise(
+          'If no host has it, a node may have left it before a reboot. On NFSv4, it ends with the lease.',
+        ),
+      ];
     case 'file':
       return [
         ...advise('The instance starts when the lock ends. On NFSv4, wait for the lease, by default 90 s.'),

@@ -144,9 +144,11 @@ function describeNodes(nodes: readonly FailedNode[]): string {
   });
 
   const parts = [...groups].map(([verb, group]) => {
-    const names = formatTruncatedList(group.map(({ node }) => node));
+    // A node can fail twice during one recovery.
+    const distinct = [...new Set(group.map(({ node }) => node))];
+    const names = formatTruncatedList(distinct);
     if (verb !== 'fenced') return `${names} ${verb}`;
-    return group.length === 1 ? `${names} was fenced` : `${names} were fenced`;
+    return distinct.length === 1 ? `${names} was fenced` : `${names} were fenced`;
   });
   return parts.join(' and ');
 }

@@ -116,6 +116,11 @@ action needed:
     assert.doesNotMatch(text, /failed|stops answering/);
   });
 
+  it('names a node once if it has failed twice during the recovery', () => {
+    const nodes = [failedNodeOf({ node: 'c' }), failedNodeOf({ node: 'c' })];
+    assert.equal(buildFailureReport({ ...failureOf(), nodes }, undefined).what, 'c failed');
+  });
+
   it('is no rehearsal if another node has failed during one', () => {
     const rehearsal = fencingBy('(null).ganeti-ha-rehearsal.606');
     const { kind, what } = buildFailureReport(
