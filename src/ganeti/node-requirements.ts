@@ -420,6 +420,25 @@ export function hasAnsweredForInstance(
   return answer !== undefined && !wanted.some((need) => answer.unanswered?.includes(need));
 }
 
+/** Whether a node has found that a file of the instance does not answer. A crashed probe does not count. */
+export function hasSilentFile(
+  { needs, answers }: UnmetRequirementsByNode,
+  instance: string,
+  node: string,
+): boolean {
+  const report = answers.get(node) ?? {};
+  const wanted = needs.ofInstances.get(instance) ?? [];
+  return wanted.some((path) => isPathSilent(report, path));
+}
+
+/** Whether the probe of a path has timed out, rather than succeeded or crashed. */
+export function isPathSilent(
+  { unanswered = [], pathFailures = [] }: Pick<UnmetRequirementsReport, 'unanswered' | 'pathFailures'>,
+  path: string,
+): boolean {
+  return unanswered.includes(path) && !pathFailures.some(({ subjects }) => subjects.includes(path));
+}
+
 /**
  * Returns why a node cannot run an instance, such as `h2 cannot use /dev/sdb`. Returns undefined if nothing
  * is known to be missing.

@@ -1,6 +1,7 @@
 // Finds the running guests whose own node gets no answer from their storage.
 
 import { formatTruncatedList } from '../../env/format.ts';
+import { isPathSilent } from '../../ganeti/node-requirements.ts';
 import type { SharedDisk } from '../../ganeti/shared-disks.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -34,11 +35,11 @@ export function listSilentDiskProblems({ repairs, readiness, needs }: MasterOnly
 
 /** Whether a node's probe of a disk has timed out. A probe that has crashed says nothing about the disk. */
 export function isDiskSilent(disk: SharedDisk, storage: Omit<NodeStorage, 'node'>): boolean {
-  const { unanswered = [], pools, pathFailures = [], poolFailures = [] } = storage;
-  const crashed = [...pathFailures, ...poolFailures].flatMap(({ subjects }) => subjects);
+  if (disk.kind === 'file') return isPathSilent(storage, disk.path);
 
-  if (disk.kind === 'file') return unanswered.includes(disk.path) && !crashed.includes(disk.path);
-  if (disk.kind !== 'rbd' || pools === undefined || crashed.includes(disk.pool)) return false;
+  const { pools, poolFailures = [] } = storage;
+  if (disk.kind !== 'rbd' || pools === undefined) return false;
+  if (poolFailures.some(({ subjects }) => subjects.includes(disk.pool))) return false;
 
   const report = pools.find(({ pool }) => pool === disk.pool);
   return report === undefined || report.errors.some(({ code }) => code === 'ETIMEDOUT');

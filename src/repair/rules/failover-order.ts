@@ -1,6 +1,6 @@
 // Decides in which order the failovers and starts of a repair pass run, and which failovers run in parallel.
 
-import { findUnmetRequirement, hasAnsweredForInstance } from '../../ganeti/node-requirements.ts';
+import { findUnmetRequirement, hasSilentFile } from '../../ganeti/node-requirements.ts';
 import type {
   PlannedInstanceAction,
   RepairConcurrencyLimits,
@@ -90,7 +90,7 @@ export function orderStartsAndFailovers<Step extends UrgentStep>(
 /** Whether a node has found that one of the instance's files does not answer. */
 function hasHangingFile({ name }: RepairInstance, { survey }: RepairFacts): boolean {
   if (survey === undefined) return false;
-  return [...survey.answers.keys()].some((node) => !hasAnsweredForInstance(survey, name, node));
+  return [...survey.answers.keys()].some((node) => hasSilentFile(survey, name, node));
 }
 
 function buildPriorityClass<Step extends UrgentStep>(

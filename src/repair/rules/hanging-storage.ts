@@ -4,7 +4,7 @@
 // lower priority depend on it. Ganeti cannot change a queued job, so such jobs are canceled and submitted
 // again. The hanging job is never killed, because its start would continue without the instance's lock.
 
-import { hasAnsweredForInstance } from '../../ganeti/node-requirements.ts';
+import { hasSilentFile } from '../../ganeti/node-requirements.ts';
 import { isAbandonedCallError, isStorageTimeoutError } from '../../ganeti/start-errors.ts';
 import type { HangingStorage, RepairFacts, RepairInstance, RepairJob, StorageWithStarts } from '../facts.ts';
 import { isOwnStartOrFailoverJob, isUnfinishedRepairJob } from './jobs.ts';
@@ -95,9 +95,8 @@ export function createHangPredictor(
   }
 
   return (instance, node = instance.secondary ?? instance.primary) => {
-    const hasSilentFile =
-      survey?.answers.has(node) === true && !hasAnsweredForInstance(survey, instance.name, node);
-    return hasSilentFile || suspects.has(nameStorage(instance, node));
+    const isSilent = survey !== undefined && hasSilentFile(survey, instance.name, node);
+    return isSilent || suspects.has(nameStorage(instance, node));
   };
 }
 

@@ -1,6 +1,6 @@
 // Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
-import { hasAnsweredForInstance } from '../../ganeti/node-requirements.ts';
+import { hasAnsweredForInstance, hasSilentFile } from '../../ganeti/node-requirements.ts';
 import { isAbandonedCallError } from '../../ganeti/start-errors.ts';
 import { orderFailedTargets, type TargetFailure } from '../../placement/rules/next-target.ts';
 import type {
@@ -170,10 +170,7 @@ export function divertStartFromSilentMount(
 ): DueAttempt {
   const { survey, nodes, instance } = facts;
   const { name, primary, failedStart } = instance;
-  if (survey === undefined) return attempt;
-
-  const isMountSilent = survey.answers.has(primary) && !hasAnsweredForInstance(survey, name, primary);
-  if (!isMountSilent) return attempt;
+  if (survey === undefined || !hasSilentFile(survey, name, primary)) return attempt;
 
   const mayFailOver =
     diagnosis.escape?.kind === 'possible' &&
@@ -337,8 +334,9 @@ function planRetry(
   failures: readonly RepairJob[],
   step: RepairStepKind,
   backoffMs: number,
-  { nowMs, instance }: RepairRetryFacts,
+  facts: RepairRetryFacts,
 ): RetryNodePreferences {
+  const { nowMs, instance } = facts;
   const targets: TargetFailure[] = [];
   for (const job of failures) {
     const node = findFailingNode(job, instance.primary);
@@ -350,7 +348,20 @@ function planRetry(
     targets.push({ node, isResting: hasCrashedThere || hasJobEndedWithin(job, backoffMs, nowMs) });
   }
 
-  return { ...orderFailedTargets(targets), isStuck: failures.some(isStuck) };
+  const silent = listSilentTargets(facts).map((node) => ({ node, isResting: true }));
+  return { ...orderFailedTargets([...targets, ...silent]), isStuck: failures.some(isStuck) };
+}
+
+/**
+ * Returns the nodes that a retry avoids, because a start would hang there and keep the guest from all others.
+ * If the files answer nowhere, no node is avoided, and the start waits for their server.
+ */
+function listSilentTargets({ survey, instance: { name, primary } }: RepairRetryFacts): readonly string[] {
+  if (survey === undefined) return [];
+
+  const nodes = [...survey.answers.keys()];
+  const silent = nodes.filter((node) => hasSilentFile(survey, name, node));
+  return silent.length === nodes.length ? [] : silent.filter((node) => node !== primary);
 }
 
 /**

@@ -60,7 +60,7 @@ const on = (node: string, seconds: number, rest: Partial<RepairJob> = {}): Parti
   ...rest,
 });
 
-describe('a crashed instance whose file does not answer on its node', () => {
+describe('a crashed instance whose file does not answer on one node', () => {
   function withSilentFile(facts: RepairFacts, silentNodes = [NODE]): RepairFacts {
     const answers = new Map(
       [NODE, H4].map((node) => [node, { missing: [], unanswered: silentNodes.includes(node) ? ['/d'] : [] }]),
@@ -75,7 +75,7 @@ describe('a crashed instance whose file does not answer on its node', () => {
     return next(withSilentFile(crashed([failed], { failedStart: job(1, failed) })));
   }
 
-  it('fails over, also while it waits for the lock of a dead node', () => {
+  it('leaves that node, also while it waits for the lock of a dead node', () => {
     assert.equal(next(withSilentFile(crashed([]))), 'failover');
     assert.equal(nextAfter({ lock: { kind: 'file', node: 'h1.lab.test' } }), 'failover');
   });
@@ -83,6 +83,12 @@ describe('a crashed instance whose file does not answer on its node', () => {
   it('stays if the file answers nowhere, or its policy allows no failover', () => {
     assert.equal(next(withSilentFile(crashed([]), [NODE, H4])), 'start');
     assert.equal(next(withSilentFile(crashed([], {}, 'fix-storage'))), 'start');
+  });
+
+  it('is not moved to that node after a failed start, but tries its own again', () => {
+    assert.equal(next(withSilentFile(crashed([on(NODE, 1)]), [])), 'failover');
+    assert.equal(next(withSilentFile(crashed([on(NODE, 1)]), [H4])), 'retry-later');
+    assert.equal(next(withSilentFile(crashed([on(NODE, 20)]), [H4])), 'start');
   });
 
   it('does not repeat a failover that has failed', () => {
