@@ -28,9 +28,19 @@ export function isPathHanging(ganeti: Ganeti, path: string): boolean {
     .some((entry) => isStorageHanging(ganeti, entry) && path.includes(`/${entry.name}/`));
 }
 
-/** Blocks an opcode, which keeps its locks, until the storage answers. Throws OpcodeError at the timeout. */
-export async function waitForStorage({ ganeti, task }: Operation, entry: InstanceEntry): Promise<void> {
-  for (let waitedMs = 0; isStorageHanging(ganeti, entry); waitedMs += POLL_MS) {
+/**
+ * Blocks an opcode, which keeps its locks, until the storage answers or `node` loses its noded. Throws
+ * OpcodeError at the timeout.
+ */
+export async function waitForStorage(
+  { ganeti, task }: Operation,
+  entry: InstanceEntry,
+  node: string,
+): Promise<void> {
+  const isBlocked = (): boolean =>
+    isStorageHanging(ganeti, entry) && ganeti.findHost(node)?.daemons.has('ganeti-noded') === true;
+
+  for (let waitedMs = 0; isBlocked(); waitedMs += POLL_MS) {
     if (waitedMs >= RPC_TIMEOUT_MS) throw new OpcodeError('OpExecError', 'Error 28: Operation timed out');
     await task.sleep(POLL_MS);
   }

@@ -107,7 +107,7 @@ export async function assembleDisks(
   const { ganeti } = operation;
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, true);
-  await waitForStorage(operation, entry);
+  await waitForStorage(operation, entry, primary);
 
   if (entry.disk_template === 'rbd' && isDiskLocked(ganeti, entry)) {
     logRefusedMap(operation, primary);
