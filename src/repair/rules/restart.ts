@@ -158,7 +158,10 @@ type DueAttempt = Extract<NextRepairAttempt, { kind: 'go' }>;
 /**
  * Turns a start that is due into a failover, if the instance's files do not answer on its primary node but do
  * on another. A start that hangs cannot be taken back, so this has to be decided beforehand.
- * Scenario: `a-crashed-guest-leaves-a-node-whose-mount-hangs`.
+ * Scenario: `a-guest-that-awaits-a-lease-leaves-a-node-whose-mount-hangs`.
+ *
+ * A guest that may have run on that node stays. The node's kernel may still hold its last writes, and would
+ * send them when the mount returns.
  *
  * @param repair The type and the ended jobs of the pending repair.
  */
@@ -177,7 +180,11 @@ export function divertStartFromSilentMount(
     diagnosis.escape.step === 'failover' &&
     explainWhyInstanceCannotMove(diagnosis, type, facts) === undefined;
   const mayHaveWriter = failedStart?.lock?.kind === 'unknown' || jobs.some(mayStartOutliveJob);
-  if (!mayFailOver || mayHaveWriter) return attempt;
+  const hasOnlyFailedThere =
+    type === 'failover' &&
+    jobs.some(({ step, node }) => step === 'failover' && node === primary) &&
+    !jobs.some(({ step, status }) => step !== undefined && status === 'success');
+  if (!mayFailOver || mayHaveWriter || !hasOnlyFailedThere) return attempt;
 
   // The primary node could not close the disks, so the failover must not ask it to.
   if (attempt.retry !== undefined) return { ...attempt, retry: { ...attempt.retry, isStuck: true } };

@@ -60,7 +60,7 @@ const on = (node: string, seconds: number, rest: Partial<RepairJob> = {}): Parti
   ...rest,
 });
 
-describe('a crashed instance whose file does not answer on one node', () => {
+describe('an instance that is down, and whose file does not answer on one node', () => {
   function withSilentFile(facts: RepairFacts, silentNodes = [NODE]): RepairFacts {
     const answers = new Map(
       [NODE, H4].map((node) => [node, { missing: [], unanswered: silentNodes.includes(node) ? ['/d'] : [] }]),
@@ -69,20 +69,33 @@ describe('a crashed instance whose file does not answer on one node', () => {
     return { ...facts, survey: { needs, answers } };
   }
 
-  /** Returns the next step after a start that has failed in the given way. */
-  function nextAfter(failure: Partial<RepairJob>): string | undefined {
-    const failed = { ...FAILED, ...failure };
-    return next(withSilentFile(crashed([failed], { failedStart: job(1, failed) })));
+  const LOCKED = { ...FAILED, step: 'failover', lock: { kind: 'file', node: 'h1.lab.test' } } as const;
+
+  /** Returns the facts of a repair that began with the death of another node. */
+  function failedOver(...jobs: readonly Partial<RepairJob>[]): RepairFacts {
+    const facts = crashed(jobs, { failedStart: job(jobs.length, jobs.at(-1)) });
+    const instances = facts.instances.map((own) => ({
+      ...own,
+      tags: own.tags.map((tag) => tag.replace('fix-storage', 'failover')),
+    }));
+    return { ...facts, instances };
   }
 
-  it('leaves that node, also while it waits for the lock of a dead node', () => {
-    assert.equal(next(withSilentFile(crashed([]))), 'failover');
-    assert.equal(nextAfter({ lock: { kind: 'file', node: 'h1.lab.test' } }), 'failover');
+  it('leaves that node if it has only waited there for the lock of a dead node', () => {
+    assert.equal(next(withSilentFile(failedOver(LOCKED))), 'failover');
   });
 
-  it('stays if the file answers nowhere, or its policy allows no failover', () => {
-    assert.equal(next(withSilentFile(crashed([]), [NODE, H4])), 'start');
-    assert.equal(next(withSilentFile(crashed([], {}, 'fix-storage'))), 'start');
+  it('stays if it has run there, because the node may still send its last writes', () => {
+    assert.equal(next(withSilentFile(crashed([]))), 'start');
+    assert.equal(next(withSilentFile(failedOver())), 'start');
+    assert.equal(
+      next(withSilentFile(failedOver({ ...FAILED, step: 'failover', status: 'success' }))),
+      'start',
+    );
+  });
+
+  it('stays if the file answers nowhere', () => {
+    assert.equal(next(withSilentFile(failedOver(LOCKED), [NODE, H4])), 'start');
   });
 
   it('is not moved to that node after a failed start, but tries its own again', () => {
@@ -92,13 +105,18 @@ describe('a crashed instance whose file does not answer on one node', () => {
   });
 
   it('does not repeat a failover that has failed', () => {
-    assert.equal(nextAfter(on(H4, 1)), 'start');
+    assert.equal(next(withSilentFile(failedOver(on(H4, 295), LOCKED))), 'start');
   });
 
   it('stays if an unknown process has the lock, or an earlier start may still succeed', () => {
-    assert.equal(nextAfter({ lock: { kind: 'unknown' } }), 'start');
-    assert.equal(nextAfter({ error: 'Error 28: Operation timed out' }), 'start');
-    assert.equal(nextAfter({ hasDied: true }), 'start');
+    const doubts = [
+      { lock: { kind: 'unknown' } },
+      { error: 'Error 28: Operation timed out' },
+      { hasDied: true },
+    ] as const;
+    for (const doubt of doubts) {
+      assert.equal(next(withSilentFile(failedOver({ ...LOCKED, ...doubt }))), 'start');
+    }
   });
 });
 
