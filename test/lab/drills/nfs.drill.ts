@@ -1,13 +1,15 @@
-// Failovers on real NFS, where a dead node leaves QEMU's locks behind. Each drill compares the prediction of
+// Failovers on real NFS, where a dead node leaves QEMU's locks behind. The drills compare the prediction of
 // `gnt-ha check` with the outcome of a power cut.
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Reason } from '../../../src/problems/codes.ts';
 import type { GuestClient } from '../guests/guests.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName, shortName } from '../network.ts';
 import { NFS_MOUNT_POINT } from '../storage/nfs/nfs.ts';
+import { cutMirrors, healMirrors } from '../storage/storage.ts';
 import { bootAndReadmit } from './drill-lab.ts';
 import { readStatusText, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { openCluster } from './open-lab.ts';
@@ -46,6 +48,28 @@ testInLab(
       assert.match(await readMountLine(lab, VICTIM), / nfs4 .*vers=4/);
       await migrateToVictim(lab, client);
       assert.doesNotMatch(await readStatusText(lab, 'h1'), STALE_LOCK);
+    }),
+);
+
+testInLab(
+  'status warns of a guest whose mount hangs, and a guest that awaits a lease leaves such a node',
+  () => openCluster({ hosts: 3, snippet: 'setup', storage: 'nfs4', watcher: false }),
+  (lab, t) =>
+    withGuests(lab, t, { [GUEST]: 'third' }, async ({ client }) => {
+      // NFS shares the switch of the mirrors.
+      await cutMirrors(lab, VICTIM);
+      await runHaCheck(lab);
+      t.diagnostic(await waitForStatus(lab, new RegExp(`${Reason.instanceStateUnknown} shop\\S* may hang`)));
+      await healMirrors(lab, VICTIM);
+      await client.waitUntilHeard(GUEST, RECOVERY);
+
+      await lab.kill(VICTIM);
+      await waitForStatus(lab, STALE_LOCK, RECOVERY.timeoutMs);
+      const [target = assert.fail('no start was tried')] = await listTriedSurvivors(lab);
+      await cutMirrors(lab, target);
+
+      assert.notEqual(await client.waitUntilHeard(GUEST, RECOVERY), target);
+      await healMirrors(lab, target);
     }),
 );
 
