@@ -30,7 +30,18 @@ function benchmarkRows(): readonly (readonly string[])[] {
   return [...figures.matchAll(/^\| (.*) \|$/gm)].slice(2).map(([, row = '']) => row.split(' | '));
 }
 
-it('the three figures in the README are those of the benchmarks', () => {
+it('the figures in the README are those of the benchmarks', () => {
   const [shared, drbd] = benchmarkRows().filter(([title]) => title?.startsWith('power cut -> guest'));
-  assert.deepEqual(README.match(/[\d.]+ \([\d.]+ to [\d.]+\)/g), [shared?.[1], shared?.[2], drbd?.[1]]);
+  const [, ceph, nfs] =
+    /^\| power cut -> the guest writes \| (.*) \| (.*) \|$/m.exec(
+      readText('docs/explanation/benchmarks.md'),
+    ) ?? [];
+
+  assert.deepEqual(README.match(/[\d.]+ \([\d.]+ to [\d.]+\)/g), [
+    shared?.[1],
+    shared?.[2],
+    drbd?.[1],
+    ceph,
+    nfs,
+  ]);
 });
