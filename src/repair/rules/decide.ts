@@ -501,7 +501,7 @@ function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
   const endedJobs = known.filter(({ status }) => status !== 'unfinished');
   const whyNoMove =
     diagnosis.kind === 'broken'
-      ? explainWhyInstanceCannotMove(diagnosis, records.active.type, instanceCase)
+      ? explainWhyInstanceCannotMove(diagnosis, { ...records.active, jobs: endedJobs }, instanceCase)
       : undefined;
   return describeFailedAttempts(listFailedStartAttempts(endedJobs, step, instanceCase), whyNoMove);
 }

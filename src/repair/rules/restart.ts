@@ -97,6 +97,12 @@ export interface RepairRetryFacts extends Pick<RepairFacts, 'nowMs' | 'nodes' | 
   readonly noMove?: string | undefined;
 }
 
+/** The type of a pending repair, and all its ended jobs, oldest first. */
+interface RepairSoFar {
+  readonly type: RepairType;
+  readonly jobs: readonly RepairJob[];
+}
+
 /** Whether the next attempt of a repair begins now, or has to wait. */
 export type NextRepairAttempt =
   | {
@@ -114,11 +120,10 @@ export type NextRepairAttempt =
  * Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
  *
  * @param failures The result of `listFailedStartAttempts`.
- * @param type The type of the pending repair.
  */
 export function decideNextStartAttempt(
   failures: readonly RepairJob[],
-  type: RepairType,
+  repair: RepairSoFar,
   diagnosis: RepairableDiagnosis,
   facts: RepairRetryFacts,
 ): NextRepairAttempt {
@@ -139,7 +144,7 @@ export function decideNextStartAttempt(
   const isGeneralFailure = !isFaultOfNode(last, primary) && !isWithdrawn(failures);
   if (isGeneralFailure && isResting) return { kind: 'wait', ...wait };
 
-  return chooseNodeForStart({ failures, last, backoffMs }, type, diagnosis, facts);
+  return chooseNodeForStart({ failures, last, backoffMs }, repair, diagnosis, facts);
 }
 
 /** Whether the cause of a failed start forbids trying another node. */
@@ -159,38 +164,28 @@ type DueAttempt = Extract<NextRepairAttempt, { kind: 'go' }>;
  * Turns a start that is due into a failover, if the instance's files do not answer on its primary node but do
  * on another. A start that hangs cannot be taken back, so this has to be decided beforehand.
  * Scenario: `a-guest-that-awaits-a-lease-leaves-a-node-whose-mount-hangs`.
- *
- * A guest that may have run on that node stays. The node's kernel may still hold its last writes, and would
- * send them when the mount returns.
- *
- * @param repair The type and the ended jobs of the pending repair.
  */
 export function divertStartFromSilentMount(
   attempt: DueAttempt,
-  { type, jobs }: { readonly type: RepairType; readonly jobs: readonly RepairJob[] },
+  repair: RepairSoFar,
   diagnosis: RepairableDiagnosis,
   facts: RepairRetryFacts,
 ): DueAttempt {
   const { survey, nodes, instance } = facts;
-  const { name, primary, failedStart } = instance;
+  const { name, primary } = instance;
   if (survey === undefined || !hasSilentFile(survey, name, primary)) return attempt;
 
   const mayFailOver =
     diagnosis.escape?.kind === 'possible' &&
     diagnosis.escape.step === 'failover' &&
-    explainWhyInstanceCannotMove(diagnosis, type, facts) === undefined;
-  const mayHaveWriter = failedStart?.lock?.kind === 'unknown' || jobs.some(mayStartOutliveJob);
-  const hasOnlyFailedThere =
-    type === 'failover' &&
-    jobs.some(({ step, node }) => step === 'failover' && node === primary) &&
-    !jobs.some(({ step, status }) => step !== undefined && status === 'success');
-  if (!mayFailOver || mayHaveWriter || !hasOnlyFailedThere) return attempt;
+    explainWhyInstanceCannotMove(diagnosis, repair, facts) === undefined;
+  if (!mayFailOver) return attempt;
 
   // The primary node could not close the disks, so the failover must not ask it to.
   if (attempt.retry !== undefined) return { ...attempt, retry: { ...attempt.retry, isStuck: true } };
 
   const hasFailedOn = (node: string): boolean =>
-    jobs.some((job) => job.node === node && job.status === 'failed');
+    repair.jobs.some((job) => job.node === node && job.status === 'failed');
   const avoided = [...nodes.keys()].filter(
     (node) => hasFailedOn(node) || !hasAnsweredForInstance(survey, name, node),
   );
@@ -199,6 +194,23 @@ export function divertStartFromSilentMount(
     instead: { step: 'failover', because: `${diagnosis.because}, and its files do not answer there` },
     retry: { tried: avoided, resting: avoided, isStuck: true, otherwise: 'start' },
   };
+}
+
+/**
+ * Whether the guest may have run on its primary node, and its files do not answer there. The node's kernel may
+ * then still hold its last writes. It would send them when the mount returns, and damage the disk of a guest
+ * that runs elsewhere by then.
+ */
+function mayPrimaryWriteLate({ type, jobs }: RepairSoFar, { survey, instance }: RepairRetryFacts): boolean {
+  const { name, primary, failedStart } = instance;
+  if (survey === undefined || !hasSilentFile(survey, name, primary)) return false;
+
+  const mayHaveWriter = failedStart?.lock?.kind === 'unknown' || jobs.some(mayStartOutliveJob);
+  const hasOnlyFailedThere =
+    type === 'failover' &&
+    jobs.some(({ step, node }) => step === 'failover' && node === primary) &&
+    !jobs.some(({ step, status }) => step !== undefined && status === 'success');
+  return mayHaveWriter || !hasOnlyFailedThere;
 }
 
 /** Whether a job has ended without the answer of its node, which may therefore still start the guest. */
@@ -220,7 +232,7 @@ interface FailedAttempts {
 /** Decides whether the guest tries its primary node or another one, or waits because all have just failed. */
 function chooseNodeForStart(
   { failures, last, backoffMs }: FailedAttempts,
-  type: RepairType,
+  repair: RepairSoFar,
   diagnosis: RepairableDiagnosis,
   facts: RepairRetryFacts,
 ): NextRepairAttempt {
@@ -242,7 +254,7 @@ function chooseNodeForStart(
   const isPrimaryResting = retry.resting.includes(primary);
   const mayMove =
     move.kind === 'possible' &&
-    explainWhyInstanceCannotMove(diagnosis, type, facts) === undefined &&
+    explainWhyInstanceCannotMove(diagnosis, repair, facts) === undefined &&
     (move.step !== 'move' || isWorthCopying(failures, primary));
   if (!mayMove) return isPrimaryResting ? { kind: 'wait', ...wait } : { kind: 'go' };
 
@@ -407,17 +419,22 @@ function isWorthCopying(failures: readonly RepairJob[], primary: string): boolea
  */
 export function explainWhyInstanceCannotMove(
   { escape: move }: RepairableDiagnosis,
-  type: RepairType,
-  { policy, noMove }: RepairRetryFacts,
+  repair: RepairSoFar,
+  facts: RepairRetryFacts,
 ): string | undefined {
   if (move === undefined) return undefined;
 
+  const { policy, noMove, instance } = facts;
   const mayFailOver =
-    permitsRepairType(type, 'failover') ||
+    permitsRepairType(repair.type, 'failover') ||
     (policy.kind === 'allowed' && permitsRepairType(policy.type, 'failover'));
   if (!mayFailOver) return 'its repair policy allows no failover';
 
-  return move.kind === 'impossible' ? move.because : noMove;
+  if (move.kind === 'impossible') return move.because;
+  if (mayPrimaryWriteLate(repair, facts)) {
+    return `its files do not answer on ${instance.primary}, which may still send its last writes`;
+  }
+  return noMove;
 }
 
 /**

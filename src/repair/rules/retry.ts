@@ -174,7 +174,12 @@ export function decideNextRepairAttempt(
     if (last.status === 'success' && mayHaveDoneStep && isResultFresh(last, facts.nowMs)) {
       return waitForResult(last);
     }
-    return decideNextStartAttempt(listFailedStartAttempts(jobs, step, facts), type, diagnosis, facts);
+    return decideNextStartAttempt(
+      listFailedStartAttempts(jobs, step, facts),
+      { type, jobs },
+      diagnosis,
+      facts,
+    );
   }
 
   // Consider only the jobs after the last start, so that failed starts do not use up the retries of a

@@ -4,5 +4,5 @@ import type * as real from '../../../src/repair/rules/restart.ts';
 import type { Broken } from './replace.ts';
 
 export const decideNextStartAttempt: Broken<typeof real.decideNextStartAttempt> =
-  (decideNextStartAttempt) => (failures, type, diagnosis, facts) =>
-    decideNextStartAttempt(failures, type, diagnosis, { ...facts, noMove: 'it stays' });
+  (decideNextStartAttempt) => (failures, repair, diagnosis, facts) =>
+    decideNextStartAttempt(failures, repair, diagnosis, { ...facts, noMove: 'it stays' });

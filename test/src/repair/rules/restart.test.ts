@@ -94,6 +94,27 @@ describe('an instance that is down, and whose file does not answer on one node',
     );
   });
 
+  it('also stays after a failed start if it has run there, until the file answers again', () => {
+    assert.equal(next(withSilentFile(crashed([on(NODE, 1)]))), 'retry-later');
+    assert.equal(next(withSilentFile(crashed(THREE))), 'start');
+    assert.equal(next(withSilentFile(crashed(THREE), [NODE, H4])), 'start');
+    assert.equal(next(withSilentFile(crashed(THREE), [])), 'failover');
+  });
+
+  it('leaves after a failed start only if the failover to that node cannot have started it', () => {
+    const after = (outcome: Partial<RepairJob>): string | undefined =>
+      next(withSilentFile(failedOver(on(NODE, 295, { step: 'failover', ...outcome }), FAILED)));
+    assert.equal(after({ status: 'failed' }), 'failover');
+    assert.equal(after({ status: 'success' }), 'start');
+    assert.equal(after({ error: 'Error 28: Operation timed out' }), 'start');
+    assert.equal(after({ hasDied: true }), 'start');
+  });
+
+  it('says why it stays when its starts keep failing', () => {
+    const facts = withSilentFile(crashed([900, 800, 700].map((age) => on(NODE, age))));
+    assert.match(plans(facts).web1?.because ?? '', /h3.lab.test, which may still send its last writes/);
+  });
+
   it('stays if the file answers nowhere', () => {
     assert.equal(next(withSilentFile(failedOver(LOCKED), [NODE, H4])), 'start');
   });
