@@ -1,127 +1,183 @@
-// The benchmark of failovers in a real lab, with our agents and with agents like upstream's.
+// `npm run bench -- failover`: the time from the fencing until a guest's process runs on another node.
 
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { configureFencing, configurePcs } from '../lab/configure.ts';
-import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
+import { addGuests } from '../lab/guests/guests.ts';
+import { masterOf } from '../lab/instances.ts';
+import { closeLab, type Lab, openLab } from '../lab/lab.ts';
+import { findFirstMove } from '../lab/running.ts';
+import { waitForDrbd } from '../lab/storage/storage.ts';
 import { failoverTimes, waitForOffline } from '../lab/timeline.ts';
-import { benchInstances } from './instances.ts';
+import {
+  type GuestStorage,
+  type MeasuredDeath,
+  RECOVERY_LIMIT_MS,
+  RECOVERY_WAYS,
+  type RecoveryWay,
+} from './failover-ways.ts';
+import { formatMedian, median } from './measure.ts';
 import { benchToken } from './token.ts';
 
+const VICTIMS = ['a plain node', 'the master'] as const;
+
+interface Trial {
+  readonly storage: GuestStorage;
+  readonly dies: (typeof VICTIMS)[number];
+}
+
+interface TrialResult extends Trial {
+  readonly way: RecoveryWay;
+  /** The time from the fencing until the guest's process ran, or infinity if it did not. */
+  readonly seconds: number;
+}
+
+/** How long the cluster rests before a power cut, so that the preparations do not slow the recovery. */
+const SETTLE_MS = 15_000;
+
+const POLL_MS = 250;
+
 /**
- * `npm run bench -- failover`: measures the seconds from confirmed fencing until a dead node is offline, or a dead
- * master is replaced. Compares our agents with agents that work like upstream's examples. Then measures how soon
- * instances run again.
- * `token` and the number of runs selects the first part: the absence of a guest with three settings of Corosync.
- * Other arguments select another part: `ganeti-ha`, `upstream` or `instances`.
- * The last one takes the number of instances and of rounds.
+ * Measures ganeti-ha and its two references with one real guest, and prints a table with their ratios.
+ * `LAB_PACKAGE` names another package of ganeti-ha to measure, such as that of an earlier commit.
+ *
+ * @param selected `all`, the name of one way, or `token` for the benchmark of Corosync's timeouts.
+ * @returns The exit code, which is 1 if ganeti-ha has not recovered a guest.
  */
-const ROUNDS = 3;
-/**
- * After this time the node will never be marked offline. Upstream's agents rely on a notification that is sent only
- * once. It is lost if there is no master at that time.
- */
-const NEVER_AFTER_S = 60;
-const AGENTS = '/usr/lib/ocf/resource.d/upstream';
-
-type Agents = 'ganeti-ha' | 'upstream';
-
-interface Kill {
-  readonly masterUp: number | undefined;
-  readonly offline: number | undefined;
-}
-
-export async function benchFailover(selected?: string, count?: string, rounds?: string): Promise<number> {
-  await makePackage();
-  const hasToken = selected === undefined || selected === 'token';
-  const isWithin = !hasToken || (await benchToken(count === undefined ? undefined : Number(count)));
-  for (const agents of ['ganeti-ha', 'upstream'] as const) {
-    if (selected !== undefined && selected !== agents) continue;
-    const plain: Kill[] = [];
-    const master: Kill[] = [];
-    for (let round = 0; round < ROUNDS; round++) {
-      plain.push(await killIn(agents, 'h3'));
-      master.push(await killIn(agents, 'h1'));
-    }
-    console.log(`\n${agents}, seconds from fencing confirmed, ${ROUNDS} kills each`);
-    console.log(`  a dead plain node is offline   ${list(plain.map(({ offline }) => offline))}`);
-    console.log(`  a dead master is replaced      ${list(master.map(({ masterUp }) => masterUp))}`);
-    console.log(`  the dead master is offline     ${list(master.map(({ offline }) => offline))}`);
+export async function benchFailover(selected = 'all', roundsText = '3'): Promise<number> {
+  const ways = Object.entries(RECOVERY_WAYS).filter(([name]) => ['all', name].includes(selected));
+  const isKnown = ways.length > 0 || selected === 'token';
+  if (!isKnown || !/^[1-9]\d*$/.test(roundsText)) {
+    const names = ['all', ...Object.keys(RECOVERY_WAYS), 'token'];
+    console.error(`usage: npm run bench -- failover [${names.join('|')} [ROUNDS]]`);
+    return 2;
   }
-  if (selected === undefined || selected === 'instances') {
-    await benchInstances(count, rounds === undefined ? undefined : Number(rounds));
+
+  if (process.env.LAB_PACKAGE === undefined) await makePackage();
+  const rounds = Number(roundsText);
+  if (selected === 'token') return (await benchToken(rounds)) ? 0 : 1;
+
+  const results: TrialResult[] = [];
+  for (const [, way] of ways) {
+    for (const trials of planLabs(way, rounds)) results.push(...(await measureInNewLab(way, trials)));
   }
-  return isWithin ? 0 : 1;
+
+  console.log(`\n${formatTable(results).join('\n')}`);
+  const ours = results.filter(({ way }) => way === RECOVERY_WAYS['ganeti-ha']);
+  return ours.every(({ seconds }) => Number.isFinite(seconds)) ? 0 : 1;
 }
 
-function list(values: readonly (number | undefined)[]): string {
-  return values.map((value) => value?.toFixed(1) ?? 'never').join('  ');
+/** Returns the trials of a way, with one list for each lab. */
+function planLabs({ storages, readmit }: RecoveryWay, rounds: number): readonly (readonly Trial[])[] {
+  const victims = Array.from({ length: rounds }, () => VICTIMS).flat();
+  const trials = storages.flatMap((storage) => victims.map((dies) => ({ storage, dies })));
+  return readmit === undefined ? trials.map((trial) => [trial]) : [trials];
 }
 
-async function killIn(agents: Agents, victim: string): Promise<Kill> {
+async function measureInNewLab(way: RecoveryWay, trials: readonly Trial[]): Promise<readonly TrialResult[]> {
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-failover-'));
-  const lab = await openLab({ hosts: 3, dir, tied: true });
+  const blockStorage = way.storages.includes('DRBD');
+  const lab = await openLab({ hosts: 3, realGuests: true, blockStorage, watcher: false, dir, tied: true });
+  const results: TrialResult[] = [];
+
   try {
-    await (agents === 'ganeti-ha' ? configurePcs(lab) : configureUpstream(lab));
-    const killed = Date.now() / 1000;
-    await lab.kill(victim);
-    return await follow(lab, victim, killed);
+    await way.configure(lab);
+    for (const [index, trial] of trials.entries()) {
+      const death = await addGuestAndCutPower(lab, `web${index}`, trial);
+      console.log(`${way.title}, ${trial.storage}, ${trial.dies} dies at a load of ${loadavg()[0]}`);
+      results.push({ ...trial, way, seconds: await measureRecovery(lab, way, death) });
+      if (results.length === trials.length) break;
+
+      await way.readmit?.(lab, death.victim);
+      const remove = ['gnt-instance', 'remove', '--force', '--shutdown-timeout=0', death.guest];
+      await lab.exec(await masterOf(lab), remove, { timeoutMs: 120_000 });
+    }
+    return results;
   } finally {
     await closeLab(lab);
     rmSync(dir, { recursive: true, force: true });
   }
 }
 
-async function follow(lab: Lab, victim: string, killed: number): Promise<Kill> {
-  const since = (fenced: number | undefined, to: number | undefined): number | undefined =>
-    fenced === undefined || to === undefined ? undefined : to - fenced;
-  if (victim === 'h1') {
-    await lab.waitFor(
-      'another master',
-      async () => failoverTimes(lab, victim, killed).masterUp !== undefined || new NotYet('none'),
-      180_000,
-    );
-  }
-  try {
-    const moments = await waitForOffline(lab, victim, killed, NEVER_AFTER_S * 1000);
-    return {
-      masterUp: since(moments.fenced, moments.masterUp),
-      offline: since(moments.fenced, moments.offline),
-    };
-  } catch {
-    const { fenced, masterUp } = failoverTimes(lab, victim, killed);
-    return { masterUp: since(fenced, masterUp), offline: undefined };
-  }
+async function addGuestAndCutPower(
+  lab: Lab,
+  guest: string,
+  { storage, dies }: Trial,
+): Promise<MeasuredDeath> {
+  const master = await masterOf(lab);
+  const [spare = '', plainNode = ''] = lab.hosts.filter((host) => host !== master);
+  const victim = dies === 'the master' ? master : plainNode;
+
+  await addGuests(lab, [{ name: guest, host: victim, ...(storage === 'DRBD' && { secondary: spare }) }]);
+  if (storage === 'DRBD') await waitForDrbd(lab, spare, /ds:UpToDate\/UpToDate/, 120_000);
+  await sleep(SETTLE_MS);
+
+  const killed = Date.now() / 1000;
+  await lab.kill(victim);
+  return { guest, victim, master, spare, killed };
 }
 
-async function configureUpstream(lab: Lab): Promise<void> {
-  for (const host of lab.hosts) {
-    await lab.exec(host, ['mkdir', '-p', AGENTS]);
-    for (const agent of ['master-role', 'node-role']) {
-      const text = readFileSync(join(import.meta.dirname, 'upstream', agent), 'utf8');
-      await lab.exec(host, ['tee', `${AGENTS}/${agent}`], { input: text });
-      await lab.exec(host, ['chmod', '755', `${AGENTS}/${agent}`]);
+/** Prints the stages of one recovery, and returns the seconds from the fencing until the guest's process ran. */
+async function measureRecovery(lab: Lab, way: RecoveryWay, death: MeasuredDeath): Promise<number> {
+  const { guest, victim, master, killed } = death;
+  const fenced = await lab.waitFor(
+    'the fencing',
+    () => failoverTimes(lab, victim, killed).fenced,
+    90_000,
+    100,
+  );
+
+  const findStart = () => findFirstMove(lab, guest, victim, killed)?.at;
+  const isOver = () => findStart() !== undefined || Date.now() > fenced * 1000 + RECOVERY_LIMIT_MS;
+  await way.react?.(lab, death, isOver);
+  while (!isOver()) await sleep(POLL_MS);
+
+  const started = findStart();
+  if (started === undefined) {
+    console.log(`  not recovered: ${JSON.stringify(failoverTimes(lab, victim, killed))}`);
+    return Number.POSITIVE_INFINITY;
+  }
+
+  const { masterUp, marked, offline } = await waitForOffline(lab, victim, killed, 60_000);
+  const stages = Object.entries({
+    'power cut': killed,
+    'new master': victim === master ? masterUp : undefined,
+    'offline flag': marked,
+    'end of the offline job': offline,
+    'guest process': started,
+  });
+  const texts = stages.flatMap(([name, at]) =>
+    at === undefined ? [] : `${name} ${(at - fenced).toFixed(1)}`,
+  );
+  console.log(`  seconds from the fencing: ${texts.join(', ')}`);
+  return started - fenced;
+}
+
+/** Returns a Markdown table. Each reference is followed by the ratio of ganeti-ha's median to its own. */
+function formatTable(results: readonly TrialResult[]): readonly string[] {
+  const ours: RecoveryWay = RECOVERY_WAYS['ganeti-ha'];
+  const formatRow = (title: string, cell: (dies: Trial['dies']) => string): string =>
+    `| ${[title, ...VICTIMS.map(cell)].join(' | ')} |`;
+  const lines = [
+    formatRow('fencing -> guest process', (dies) => `${dies} dies`),
+    formatRow('---', () => '---'),
+  ];
+
+  for (const [storage, runs] of Map.groupBy(results, (result) => result.storage)) {
+    const ways = new Set(runs.map(({ way }) => way));
+    const listSeconds = (way: RecoveryWay, dies: Trial['dies']): readonly number[] =>
+      runs.filter((run) => run.way === way && run.dies === dies).map(({ seconds }) => seconds);
+
+    for (const way of ways) {
+      lines.push(formatRow(`${storage}: ${way.title}`, (dies) => formatMedian(listSeconds(way, dies))));
+      if (way === ours || !ways.has(ours)) continue;
+
+      const computeRatio = (dies: Trial['dies']) =>
+        median(listSeconds(ours, dies)) / median(listSeconds(way, dies));
+      lines.push(formatRow('**ratio**', (dies) => `**${computeRatio(dies).toFixed(2)}**`));
     }
   }
-  await configureFencing(lab);
-  const script = [
-    'set -e',
-    'pcs property set concurrent-fencing=true',
-    'pcs resource create node ocf:upstream:node-role',
-    'pcs resource clone node meta notify=true',
-    'pcs resource create master ocf:upstream:master-role op start timeout=300s meta resource-stickiness=1000',
-  ];
-  await lab.exec('h1', script.join('\n'), { timeoutMs: 120_000 });
-  await lab.waitFor(
-    'upstream-like agents started',
-    async () => {
-      const found = await lab.exec('h1', ['crm_resource', '--locate', '--resource', 'master'], {
-        check: false,
-      });
-      return found.stdout.includes('h1') || new NotYet(found.stdout + found.stderr);
-    },
-    60_000,
-  );
+  return lines.map((line) => line.replaceAll('Infinity', 'never'));
 }

@@ -8,7 +8,7 @@ import { flood, readDaemonMemory } from '../lab/flood.ts';
 import { addInstances } from '../lab/instances.ts';
 import { closeLab } from '../lab/lab.ts';
 import { findFirstMove } from '../lab/running.ts';
-import { median } from './instances.ts';
+import { median } from './measure.ts';
 
 const ROUNDS = 3;
 

@@ -90,7 +90,7 @@ switch (process.argv[2]) {
     process.exitCode = await benchCheck();
     break;
   case 'failover':
-    process.exitCode = await benchFailover(process.argv[3], process.argv[4], process.argv[5]);
+    process.exitCode = await benchFailover(process.argv[3], process.argv[4]);
     break;
   case 'flood':
     process.exitCode = await benchFlood();

@@ -28,7 +28,7 @@ const SETTINGS = [
 const MAX_RATIO = 0.8;
 
 /** Returns whether the ratio is within its limit. Throws if a run loses a record. */
-export async function benchToken(runs = 5): Promise<boolean> {
+export async function benchToken(runs: number): Promise<boolean> {
   const rows = SETTINGS.map((setting) => ({ ...setting, seconds: [] as number[] }));
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-token-'));
   const lab = await openLab({ hosts: 3, realGuests: true, dir, tied: true });
