@@ -13,7 +13,7 @@ export const GANETI_DEFAULTS_FILE = '/etc/default/ganeti';
 
 /**
  * The lines in /etc/default/ganeti that make daemon-util source two files: `NO_VOTING_SHELL_FRAGMENT_FILE` lets luxid and
- * wconfd skip the master vote, and `DAEMON_UTIL_HOOK_PATH` ends running jobs after `stop-master`.
+ * wconfd skip the master vote, and `DAEMON_UTIL_HOOK_PATH` adapts `stop-master` and the start of the daemons.
  *
  * The block must not contain `=`, because systemd parses the same file for assignments. It must end with
  * status 0, because daemon-util runs under `set -e`.

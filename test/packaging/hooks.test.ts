@@ -3,7 +3,16 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeEach, describe, type TestContext, test } from 'node:test';
@@ -11,8 +20,10 @@ import {
   DRBD_CONNECTION_HISTORY_FILE,
   DRBD_STATE_FILE,
   GANETI_DATA_DIR,
+  GANETI_DIRS_ENSURED_FILE,
   LAST_IDLE_NODE_PASS_FILE,
   MASTER_STARTED_MARKER_FILE,
+  MASTER_STARTING_MARKER_FILE,
 } from '../../src/env/paths.ts';
 import type { ShellAnsweredHookRequest } from '../../src/ganeti/guests-hook.ts';
 import { encodeHookRequestAsEnv } from '../../src/ganeti/hooks.ts';
@@ -311,5 +322,59 @@ test('a hook that hangs is killed at its limit, with the programs that it has st
   // The call returns only when no process has the output of the hook open any more, as in noded.
   assert.throws(() => runGuestsHook('report-guests', { PATH: `${root}/hurry:/usr/bin:/bin` }), {
     signal: 'SIGKILL',
+  });
+});
+
+describe("the additions to Ganeti's daemon-util", () => {
+  const ENSURE_DIRS = '/usr/lib/ganeti/ensure-dirs';
+
+  /** Runs a script that, like `daemon-util start-master`, calls ensure-dirs three times. */
+  function startMaster(shell = 'bash', name = 'daemon-util'): { status: number | null; runs: number } {
+    const source = readFileSync(join(import.meta.dirname, '../../agents/hooks/daemon-util-hook'), 'utf8');
+    const text = `set -e\n${source}${` ${ENSURE_DIRS}\n`.repeat(3)}`;
+    const rooted = text.replaceAll(/([ '])\/(run|usr)\//g, `$1${root}/$2/`);
+
+    const { status, stdout } = spawnSync(shell, ['-c', rooted, name, 'start-master'], { encoding: 'utf8' });
+    return { status, runs: stdout.split('\n').length - 1 };
+  }
+
+  function backdate(file: string, seconds: number): void {
+    const time = Date.now() / 1_000 - seconds;
+    utimesSync(root + file, time, time);
+  }
+
+  beforeEach(() => {
+    script(ENSURE_DIRS, 'echo ran');
+    script(MASTER_STARTING_MARKER_FILE, '');
+    backdate(MASTER_STARTING_MARKER_FILE, 600);
+    rmSync(root + GANETI_DIRS_ENSURED_FILE, { force: true });
+  });
+
+  test('run ensure-dirs once for each start of the master role', () => {
+    assert.deepEqual(startMaster(), { status: 0, runs: 1 });
+    assert.deepEqual(startMaster(), { status: 0, runs: 0 });
+
+    backdate(GANETI_DIRS_ENSURED_FILE, 2);
+    backdate(MASTER_STARTING_MARKER_FILE, 1);
+    assert.deepEqual(startMaster(), { status: 0, runs: 1 });
+  });
+
+  test('run it again if the marker of a killed start was left behind', () => {
+    startMaster();
+    backdate(GANETI_DIRS_ENSURED_FILE, 120);
+    assert.deepEqual(startMaster(), { status: 0, runs: 1 });
+  });
+
+  test('pass its failure on, and do not skip it afterwards', () => {
+    script(ENSURE_DIRS, 'echo ran; exit 3');
+    assert.deepEqual(startMaster(), { status: 3, runs: 1 });
+    assert.deepEqual(startMaster(), { status: 3, runs: 1 });
+  });
+
+  test("change nothing for the init script, or for an administrator's start", () => {
+    assert.deepEqual(startMaster('sh', 'ganeti'), { status: 0, runs: 3 });
+
+    rmSync(root + MASTER_STARTING_MARKER_FILE);
+    assert.deepEqual(startMaster(), { status: 0, runs: 3 });
   });
 });

@@ -70,7 +70,10 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.SETUP_EXAMPLE_FILE,
       '/usr/share/ganeti-ha/setup.schema.json',
     ],
-    ['Ends the jobs of a node after `daemon-util stop-master`.', paths.DAEMON_UTIL_HOOK_PATH],
+    [
+      'Ends the jobs of a node after `daemon-util stop-master`, and runs `ensure-dirs` only once in a master failover.',
+      paths.DAEMON_UTIL_HOOK_PATH,
+    ],
     ['The hook programs.', paths.SHIPPED_HOOKS_DIR],
     [
       'A wrapper that `drbdsetup` calls. In an armed cluster it keeps the fencing policy on each disk, and retries a refused promotion once the mirror has connected.',
@@ -95,6 +98,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     [
       'The progress of a change of master.',
       paths.MASTER_STARTING_MARKER_FILE,
+      paths.GANETI_DIRS_ENSURED_FILE,
       paths.LAST_MASTER_FAILOVER_FILE,
       paths.CANDIDATES_UNAWARE_OF_MASTER_FILE,
       paths.MASTER_STEPPED_DOWN_FILE,
