@@ -22,6 +22,7 @@ export const AGENT_RESOURCES_XML = `<configuration>
     <cluster_property_set id="cib-bootstrap-options">
       <nvpair id="cib-bootstrap-options-stonith-action" name="stonith-action" value="off"/>
       <nvpair id="cib-bootstrap-options-concurrent-fencing" name="concurrent-fencing" value="true"/>
+      <nvpair id="cib-bootstrap-options-load-threshold" name="load-threshold" value="0%"/>
       <nvpair id="cib-bootstrap-options-no-quorum-policy" name="no-quorum-policy" value="stop"/>
     </cluster_property_set>
   </crm_config>
