@@ -28,8 +28,8 @@ interface Cluster {
   readonly goals: Partial<Recovery>;
 }
 
-const twenty = (template: 'drbd' | 'sharedfile') =>
-  Array.from({ length: 20 }, (_, index) => ({
+const onVictim = (length: number, template: 'drbd' | 'sharedfile') =>
+  Array.from({ length }, (_, index) => ({
     name: `web${index + 1}`,
     template,
     host: VICTIM,
@@ -37,6 +37,18 @@ const twenty = (template: 'drbd' | 'sharedfile') =>
   }));
 
 const CLUSTERS: Readonly<Record<string, Cluster>> = {
+  one: {
+    title: '1 instance on shared storage, 3 nodes',
+    lab: { hosts: 3 },
+    fill: (lab) => addInstances(lab, onVictim(1, 'sharedfile')),
+    goals: {},
+  },
+  five: {
+    title: '5 instances on shared storage, 3 nodes',
+    lab: { hosts: 3 },
+    fill: (lab) => addInstances(lab, onVictim(5, 'sharedfile')),
+    goals: {},
+  },
   shared: {
     title: '40 of 240 instances on shared storage, 6 nodes',
     lab: { hosts: 6 },
@@ -46,13 +58,13 @@ const CLUSTERS: Readonly<Record<string, Cluster>> = {
   drbd: {
     title: '20 instances on DRBD, 3 nodes',
     lab: { hosts: 3, blockStorage: true },
-    fill: (lab) => addInstances(lab, twenty('drbd')),
+    fill: (lab) => addInstances(lab, onVictim(20, 'drbd')),
     goals: { last: 1 },
   },
   'slow-starts': {
     title: '20 instances on shared storage whose start takes 5 s, 3 nodes',
     lab: { hosts: 3 },
-    fill: (lab) => addInstances(lab, twenty('sharedfile')).then(() => slowStarts(lab, 5)),
+    fill: (lab) => addInstances(lab, onVictim(20, 'sharedfile')).then(() => slowStarts(lab, 5)),
     goals: { last: 0.53 },
   },
 };
@@ -88,7 +100,7 @@ export async function benchSize(which = 'all', roundsText = '3'): Promise<number
     console.error(`usage: npm run bench -- size [all|${Object.keys(CLUSTERS).join('|')} [ROUNDS]]`);
     return 2;
   }
-  await makePackage();
+  if (process.env.LAB_PACKAGE === undefined) await makePackage();
   let isReached = true;
   for (const [, cluster] of chosen) {
     console.log(`\n${cluster.title}`);
