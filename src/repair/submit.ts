@@ -20,6 +20,7 @@ import type {
   RepairAction,
   RepairFacts,
   RepairInstance,
+  RepairNode,
   RepairPlan,
   RepairPolicyTagOwner,
   SubmittedRepairJob,
@@ -81,6 +82,8 @@ interface SubmitOptions {
   readonly isUnattended?: boolean;
   /** The objects whose tags cannot be written now, each with the reason. The keys come from `toObjectKey`. */
   readonly failing: ReadonlyMap<string, string>;
+  /** The nodes that are offline by now, although the plan may know only of the jobs that mark them. */
+  readonly markedOffline?: readonly string[];
 }
 
 /** The state of one call of `submitRepairPlanJobs`. */
@@ -399,7 +402,7 @@ function requestStepJob(
 
   // Depend on the success of the jobs that mark the instance's nodes offline, because Ganeti refuses a
   // failover from an online node that does not answer.
-  const offlineJobIds = nodes.map(({ offlineBy }) => offlineBy).filter((id) => id !== undefined);
+  const offlineJobIds = listAwaitedOfflineJobs(nodes, submission.markedOffline ?? []);
 
   // If a node is evacuated because it has reported a fault, Ganeti's design requires the ID of that incident
   // in the reason trail of each job.
@@ -428,6 +431,22 @@ function requestStepJob(
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: buildOpcodes,
   };
+}
+
+/**
+ * Returns the jobs that have yet to set the offline flag of one of these nodes.
+ *
+ * Such a job goes on for seconds after it has set the flag, to remove the node's SSH key from all other nodes.
+ * A failover without the dependency starts its process meanwhile, and only waits for the node's lock.
+ */
+function listAwaitedOfflineJobs(
+  nodes: readonly RepairNode[],
+  markedOffline: readonly string[],
+): readonly number[] {
+  return nodes
+    .filter(({ name }) => !markedOffline.includes(name))
+    .map(({ offlineBy }) => offlineBy)
+    .filter((id) => id !== undefined);
 }
 
 /** Returns the jobs for which a step waits, and the hanging storage whose jobs it bypasses. */

@@ -132,6 +132,12 @@ describe('the order of repair jobs', () => {
     assert.deepEqual((await submit(offliningBy(clusterOf([UNMIRRORED]), 40))).order, ['unmirrored 40']);
   });
 
+  it('makes a failover depend on the offline job only until that job has set the flag', async () => {
+    const facts = offliningBy(clusterOf([WEB]), 40);
+    assert.deepEqual((await submit(facts, { markedOffline: ['h5.lab.test'] })).order, ['web 40']);
+    assert.deepEqual((await submit(facts, { markedOffline: ['h1.lab.test'] })).order, ['web']);
+  });
+
   it('is sent in calls of eight jobs', async () => {
     assert.deepEqual((await submit(clusterOf(many(17)))).calls, [8, 8, 1]);
   });
