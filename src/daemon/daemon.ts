@@ -30,6 +30,7 @@ import { findNeededNodes } from '../repair/rules/needed-nodes.ts';
 import {
   computeNextPassDelayMs,
   hasFailoverBacklog,
+  hasFailoverWaitingForDrbd,
   type NodeFaultSummary,
   summarizeRepairPass,
 } from '../repair/summary.ts';
@@ -162,6 +163,7 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     // Read the change markers before the repair pass. If the cluster changes during the pass, they will
     // differ afterwards and trigger another pass.
     const markers = readChangeMarkers(env, tasks);
+    const offlineJobs = readOfflineJobs(env);
     if (!ownsPidFile(env, owner)) return 0;
 
     writeDaemonHeartbeat(env, owner, PROGRESS_MS.pass);
@@ -181,13 +183,14 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
 
     // After a minimum idle time, the next repair pass begins when the cluster changes or the regular interval
-    // ends.
+    // ends. The guests of a node that has just died do not wait for the end of that idle time.
     const { restEndMs, nextPassMs } = scheduleNextPass(env, state, pass, tookMs);
     const isPassDue = (): boolean =>
       clock.monotonic() >= nextPassMs ||
       !isDeepStrictEqual(problems, runner.listProblems()) ||
       hasRelevantChange(markers, readChangeMarkers(env, tasks), pass);
-    const isResting = (): boolean => clock.monotonic() < restEndMs || !isPassDue();
+    const isResting = (): boolean =>
+      clock.monotonic() < restEndMs ? !hasNewOfflineJob(env, offlineJobs) : !isPassDue();
     await runTasksWhile(isResting, { env, owner, state, runner });
   }
 }
@@ -204,7 +207,9 @@ function scheduleNextPass(
   // Guests whose jobs were canceled stay down until the next pass.
   if (pass?.hasCanceledJobs === true) return { restEndMs: nowMs, nextPassMs: nowMs };
 
-  const restEndMs = nowMs + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
+  // A guest that waits for DRBD stays down too, usually for less time than the rest would take.
+  const restMs = hasFailoverWaitingForDrbd(pass) ? 0 : Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
+  const restEndMs = nowMs + restMs;
   const regularMs = restEndMs + computeNextPassDelayMs(state, pass);
   if (pass === undefined) return { restEndMs, nextPassMs: regularMs };
 
@@ -345,6 +350,11 @@ function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
 function readOfflineJobs(env: Env): ReadonlyMap<string, number> {
   const jobs = listPendingJobs(readRecentLogEntries(env)).filter(({ what }) => what === 'offline');
   return new Map(jobs.map(({ node, job }) => [node, job]));
+}
+
+/** Whether this host has submitted a job to mark a node offline since `known` was read. */
+function hasNewOfflineJob(env: Env, known: ReadonlyMap<string, number>): boolean {
+  return [...readOfflineJobs(env)].some(([node, job]) => known.get(node) !== job);
 }
 
 /**

@@ -213,7 +213,7 @@ export function computeNextPassDelayMs(
   state: Pick<RepairState, 'open' | 'waits' | 'atMs'>,
   pass: RepairPassReport | undefined,
 ): number {
-  if (pass?.failures.length === 0 && pass.plan.instances.some(isWaitingForDrbd)) return DRBD_INTERVAL_MS;
+  if (hasFailoverWaitingForDrbd(pass)) return DRBD_INTERVAL_MS;
   if (state.open) {
     return pass !== undefined && hasFailoverBacklog(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
   }
@@ -225,6 +225,11 @@ export function computeNextPassDelayMs(
     .filter((ms) => ms > 0);
   const intervalsMs = new Set(pass?.plan.instances.map(chooseIntervalMs));
   return Math.min(MAX_INTERVAL_MS, ...intervalsMs, ...untilOverdueMs);
+}
+
+/** Whether a repair pass has postponed a failover until DRBD notices the death of the primary node. */
+export function hasFailoverWaitingForDrbd(pass: RepairPassReport | undefined): boolean {
+  return pass?.failures.length === 0 && pass.plan.instances.some(isWaitingForDrbd);
 }
 
 /** Whether an instance is due for its failover, but DRBD has not noticed the death of the primary node. */
