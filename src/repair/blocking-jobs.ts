@@ -85,7 +85,7 @@ interface RunContext extends RepairPassReport {
 interface BlockedJob {
   readonly job: UnfinishedJobWithOpcodes;
   readonly obstacle: UnfinishedJobWithOpcodes;
-  readonly instances: readonly string[];
+  readonly instance: string;
 }
 
 /**
@@ -397,7 +397,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
           ({ id, running }) =>
             running !== undefined && this.#isUnrelated(id, findProgramThatSubmittedOpcode(running)),
         )
-        .map((obstacle) => ({ job, obstacle, instances: this.#recovery.jobs.get(job.id) ?? [] })),
+        .map((obstacle) => ({ job, obstacle, instance: this.#recovery.jobs.get(job.id) ?? '' })),
     );
 
     const getSinceMs = ({ id }: UnfinishedJobWithOpcodes): number => this.#blockingSinceMs.get(id) ?? nowMs;
@@ -415,7 +415,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     for (const blockedJob of longBlocked) await this.#replanFailover(blockedJob, context);
 
     return [...Map.groupBy(longBlocked, ({ obstacle }) => obstacle)].map(([obstacle, jobs]) => {
-      const instances = jobs.flatMap((job) => job.instances);
+      const instances = jobs.map((job) => job.instance);
       return describeBlockingJob(obstacle, instances);
     });
   }
@@ -424,9 +424,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
    * Cancels a blocked failover if it could use another node, so that the next pass plans it again.
    * Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`.
    */
-  async #replanFailover({ job, obstacle, instances }: BlockedJob, context: RunContext): Promise<void> {
-    // Only an ordinary Ganeti failover can be planned again, and its job has just one instance.
-    const [instance = ''] = instances;
+  async #replanFailover({ job, obstacle, instance }: BlockedJob, context: RunContext): Promise<void> {
     if (this.#replanned.has(instance) || !canFailOverToOtherNode(job, obstacle, context.queue)) return;
 
     const isEnded = await this.#endJob(job.id, 'unblock', context);

@@ -36,11 +36,7 @@ export async function cancelObsoleteRepairJobs(
     const text = whyObsolete ?? explainReplacement(job, instance, { facts, plan, isUnattended });
     if (text === undefined) continue;
 
-    // A job of several instances is listed once for each of them.
-    const isCanceled = canceled.some((event) => event.job === job.id && event.done);
-    const { done, message } = isCanceled
-      ? { done: true, message: '' }
-      : await cancelOwnJob(call, env, job.id);
+    const { done, message } = await cancelOwnJob(call, env, job.id);
     const { name } = instance;
     const outcome = done ? 'was cancelled' : `could not be cancelled (${message})`;
     const code = whyObsolete === undefined ? '' : 'GNH402 ';

@@ -8,7 +8,6 @@ import {
   REPAIR_STEP_OPCODES,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { isJobPartStalled } from '../ganeti/multi-instance-jobs.ts';
 import { createJobShortNameExpander, type InstancesSnapshot } from '../instances/observe.ts';
 import { groupJobsByInstance, isUnrelatedWaitingJob } from '../instances/rules/jobs.ts';
 import { isReconcileReasonSource } from '../instances/rules/reconnect.ts';
@@ -104,10 +103,8 @@ export async function loadJobs(
   }
   const listed = await load([...listedIds]);
 
-  // A job that fails over several instances has one entry for each of them, so duplicates are recognized by
-  // job ID and instance together.
   const all = [...repairJobs, ...listed.jobs, ...snapshot.jobs.map(toRepairJob)];
-  const unique = new Map(all.map((job) => [`${job.id} ${job.instances[0]}`, job]));
+  const unique = new Map(all.map((job) => [job.id, job]));
   const gone = listed.gone.filter((id) => !tagJobs.includes(id)).map(createGoneJob);
   return { jobs: [...unique.values(), ...gone], dueTags };
 }
@@ -126,7 +123,6 @@ function createJobLoader(
   return async (ids) => {
     const answer = await queryInstanceJobsById(call, ids);
     const jobs = answer.jobs
-      .filter((job) => !isJobPartStalled(job, askedMs))
       .map((job) => hideRecentEnd(job, askedMs, clock.now()))
       .map((job) => toRepairJob(expandNames(job)));
     return { jobs, gone: answer.gone };

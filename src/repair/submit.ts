@@ -33,7 +33,6 @@ import {
   mergeDeferredTagChange,
 } from './rules/deferred-tag-writes.ts';
 import {
-  batchFailoversIntoJobs,
   type FailoverPriorityGroup,
   hasOngoingStartsOrFailovers,
   orderStartsAndFailovers,
@@ -50,16 +49,11 @@ import { getRepairStepPermissionContext } from './rules/permission.ts';
 import { addTagsForNodeReadmission } from './rules/readmission-tags.ts';
 import { buildStepOpcodes, findRepairTargetNode } from './step-opcodes.ts';
 
-/** A job that is to be submitted, or one instance's part of a job that fails over several instances. */
+/** A job that is to be submitted. */
 export interface JobRequest {
   /** The object that the job changes, and its repair step. */
   readonly of: Omit<SubmittedRepairJob, 'job'>;
   readonly permissionContext: PermissionContext;
-  /**
-   * Requests that have the same object in this field are merged into one Ganeti job. Their `permissionContext` fields
-   * must be equal.
-   */
-  readonly shares?: object;
   readonly writesTags?: boolean;
   /**
    * Builds the opcodes.
@@ -182,24 +176,15 @@ function submitPriorityClass(
 ): Promise<boolean> {
   const { facts, results, isUnattended } = submission;
   const higherJobIds = [...after, ...listJobIds(results)];
-  const request = (step: PlannedStep): JobRequest => requestStepJob(submission, step, higherJobIds);
-
-  // Failovers can share a job if they write no tags, leave the same node and have an equal `permissionContext`.
-  const jobs = batchFailoversIntoJobs(inSteps, facts.limits, (step) => {
-    const { writesTags, permissionContext } = request(step);
-    return writesTags ? undefined : JSON.stringify([step.instance.primary, permissionContext]);
-  });
-  const splitRequests = jobs.flatMap((job) =>
-    job.map((step) => ({ ...request({ ...step, isInSteps: true }), shares: job })),
-  );
 
   // The daemon leaves `held` to a later repair pass, while `gnt-ha repair` submits ordinary failovers now.
   const plainSteps = isUnattended ? plain : [...plain, ...held];
-  const requests = [...splitRequests, ...plainSteps.map(request)];
-  return submitInBatches(
-    submission,
-    requests.flatMap((jobRequest) => splitIfContended(jobRequest, facts)),
-  );
+  const splitSteps = inSteps.map((step) => ({ ...step, isInSteps: true }));
+
+  const requests = [...splitSteps, ...plainSteps]
+    .map((step) => requestStepJob(submission, step, higherJobIds))
+    .flatMap((request) => splitIfContended(request, facts));
+  return submitInBatches(submission, requests);
 }
 
 /**
@@ -212,10 +197,9 @@ async function submitInBatches(
   requests: readonly JobRequest[],
 ): Promise<boolean> {
   const { call, env, failing } = submission;
-  const jobs = [...Map.groupBy(requests, identifyJob).values()];
 
-  for (let first = 0; first < jobs.length; first += JOBS_PER_CALL) {
-    const batch = jobs.slice(first, first + JOBS_PER_CALL).flat();
+  for (let first = 0; first < requests.length; first += JOBS_PER_CALL) {
+    const batch = requests.slice(first, first + JOBS_PER_CALL);
     const results = await submitJobRequests(call, env, batch, failing);
     submission.results.push(...results);
 
@@ -225,13 +209,8 @@ async function submitInBatches(
   return true;
 }
 
-/** Returns a value that is identical for all requests of one job. */
-function identifyJob(request: JobRequest): object {
-  return request.shares ?? request.of;
-}
-
 interface BuiltJob extends JobWithPermissionContext {
-  readonly subjects: readonly JobRequest['of'][];
+  readonly subject: JobRequest['of'];
 }
 
 /**
@@ -245,7 +224,7 @@ export async function submitJobRequests(
   requests: readonly JobRequest[],
   failing?: SubmitOptions['failing'],
 ): Promise<readonly SubmissionResult[]> {
-  const jobs = new Map<object, BuiltJob>();
+  const jobs: BuiltJob[] = [];
   const refused: SubmissionResult[] = [];
 
   for (const request of requests) {
@@ -256,22 +235,15 @@ export async function submitJobRequests(
       continue;
     }
 
-    const key = identifyJob(request);
-    const earlier = jobs.get(key) ?? { subjects: [], ops: [] };
     try {
-      const ops = [...earlier.ops, ...request.ops()];
-      jobs.set(key, {
-        subjects: [...earlier.subjects, subject],
-        permissionContext: request.permissionContext,
-        ops,
-      });
+      jobs.push({ subject, permissionContext: request.permissionContext, ops: request.ops() });
     } catch (error) {
       if (!(error instanceof InvalidNameInOpcodeError)) throw error;
       refused.push({ ...subject, text: error.message, known: true });
     }
   }
 
-  const results = await submitBuiltJobs(call, env, [...jobs.values()]);
+  const results = await submitBuiltJobs(call, env, jobs);
   return [...results, ...refused];
 }
 
@@ -282,21 +254,18 @@ async function submitBuiltJobs(
 ): Promise<readonly SubmissionResult[]> {
   try {
     const answers = await submitJobs(call, env, jobs);
-    return jobs.flatMap(({ subjects }, index) => {
+    return jobs.map(({ subject }, index) => {
       const answer = answers[index];
       const result =
         answer?.kind === 'submitted' ? { job: answer.job } : { text: answer?.text ?? '', known: true };
-      return subjects.map((subject) => ({ ...subject, ...result }));
+      return { ...subject, ...result };
     });
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
 
     const isRejected = error.reason === 'rejected';
     if (!isRejected || jobs.length === 1) {
-      const subjects = jobs.flatMap((job) => job.subjects);
-      return subjects.map(
-        (subject): FailedJobSubmission => ({ ...subject, text: error.message, known: isRejected }),
-      );
+      return jobs.map(({ subject }) => ({ ...subject, text: error.message, known: isRejected }));
     }
   }
 
@@ -309,10 +278,9 @@ async function submitBuiltJobs(
   return results;
 }
 
-/** Returns the IDs of the jobs that luxid has accepted, each once. */
+/** Returns the IDs of the jobs that luxid has accepted. */
 function listJobIds(results: readonly SubmissionResult[]): readonly number[] {
-  const ids = results.filter((result) => 'job' in result).map(({ job }) => job);
-  return [...new Set(ids)];
+  return results.filter((result) => 'job' in result).map(({ job }) => job);
 }
 
 /**
@@ -330,7 +298,7 @@ function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly 
   if (!isContended || !request.writesTags) return [request];
 
   return [
-    { ...request, of: { on }, shares: {}, ops: () => splitOpcodes(request.ops()).tags },
+    { ...request, of: { on }, ops: () => splitOpcodes(request.ops()).tags },
     { ...request, ops: () => splitOpcodes(request.ops()).step },
   ];
 }

@@ -28,24 +28,13 @@ const ALLOWS_FAILOVER = ['failover', 'reinstall'].map((type) => `ganeti:watcher:
 export function watchRepairs({ simCluster, report }: Watched): (text: string) => void {
   const { ganeti } = simCluster;
   return (text) => {
-    const submitted = /^job \d+ submitted: /.test(text)
-      ? [...text.matchAll(/\bINSTANCE_\w+\(([^)]+)\)/g)]
-      : [];
-    for (const instance of new Set(submitted.map(([, name = '']) => name))) {
-      const ours = unfinishedRepairs(ganeti, instance);
-      const ids = ours.map(({ id }) => id).join(', ');
-      if (ours.length > 1) report(REPAIR, `${instance} is repaired by several jobs at the same time: ${ids}`);
-    }
-  };
-}
+    const [, instance] = /^job \d+ submitted: .*\bINSTANCE_\w+\(([^)]+)\)/.exec(text) ?? [];
+    if (instance === undefined) return;
 
-/** In a shared job, the opcodes of an instance do not count when they have ended, or wait for another instance's start. */
-function worksOn({ ops, opstatus }: SimJob, instance: string): boolean {
-  const running = ops[opstatus.indexOf('running')]?.instance_name ?? instance;
-  const isOpen = ops.some((op, index) => op.instance_name === instance && opstatus[index] !== 'success');
-  return new Set(ops.map((op) => op.instance_name ?? instance)).size === 1
-    ? ops.some((op) => op.instance_name === instance)
-    : isOpen && running === instance;
+    const ours = unfinishedRepairs(ganeti, instance);
+    const ids = ours.map(({ id }) => id).join(', ');
+    if (ours.length > 1) report(REPAIR, `${instance} is repaired by several jobs at the same time: ${ids}`);
+  };
 }
 
 /** In the master's queue. A candidate that was off has missed the end of some jobs. */
@@ -53,7 +42,8 @@ function unfinishedRepairs(ganeti: SimGaneti, instance: string): readonly SimJob
   return ganeti
     .jobsOn(ganeti.masterByConfig())
     .filter(isUnfinished)
-    .filter((job) => worksOn(job, instance) && JSON.stringify(job.ops).includes('gnt-ha:repair:'));
+    .filter(({ ops }) => ops.some((op) => op.instance_name === instance))
+    .filter(({ ops }) => JSON.stringify(ops).includes('gnt-ha:repair:'));
 }
 
 /** Called at the end of a scenario. */

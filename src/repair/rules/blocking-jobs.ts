@@ -260,8 +260,8 @@ export function describeBlockingJob(
 
 /** The jobs for which the guests that are down have to wait. */
 export interface FailureRecoveryJobs extends Pick<JobQueueFacts, 'stranded'> {
-  /** The jobs that bring guests back, as a map from the job ID to the names of the job's instances. */
-  readonly jobs: ReadonlyMap<number, readonly string[]>;
+  /** The jobs that bring guests back, as a map from the job ID to the name of the job's instance. */
+  readonly jobs: ReadonlyMap<number, string>;
 }
 
 export const NO_RECOVERY_JOBS: FailureRecoveryJobs = { jobs: new Map(), stranded: [] };
@@ -320,14 +320,14 @@ function findRecoveryJobs(
   });
   const newJobs = submitted.map(({ job, step, on }) => ({ id: job, step, instances: [on.name] }));
 
-  const jobs = new Map<number, readonly string[]>();
+  const jobs = new Map<number, string>();
   for (const { id, step, instances } of [...earlierJobs, ...newJobs]) {
     const [name = ''] = instances;
 
     // If a guest is known to be down, count even a job that only changes its tags. The guest's start is not
     // submitted until that job has ended.
     const isAwaited = isStartOrFailover(step) ? guests.all.has(name) : guests.down.has(name);
-    if (isAwaited) jobs.set(id, [...(jobs.get(id) ?? []), name]);
+    if (isAwaited) jobs.set(id, name);
   }
   return jobs;
 }

@@ -1,15 +1,9 @@
 // Decides in which order the failovers and starts of a repair pass run, and which failovers run in parallel.
 
 import { findUnmetRequirement, hasSilentFile } from '../../ganeti/node-requirements.ts';
-import type {
-  PlannedInstanceAction,
-  RepairConcurrencyLimits,
-  RepairFacts,
-  RepairInstance,
-  RepairJob,
-} from '../facts.ts';
+import type { PlannedInstanceAction, RepairFacts, RepairInstance, RepairJob } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
-import { HANG_MS, type HangPredictor, nameStorage } from './hanging-storage.ts';
+import { HANG_MS, type HangPredictor } from './hanging-storage.ts';
 import { isOwnStartOrFailoverJob, isUnfinishedRepairJob } from './jobs.ts';
 import { createRepairPriorityLookup } from './policy.ts';
 
@@ -201,48 +195,4 @@ function canRunInSteps({ instance, action }: UrgentStep, facts: RepairFacts): bo
   const target = action.target ?? instance.secondary ?? '';
   const hasTargetAnswered = freeResources?.has(target) === true || survey?.answers.has(target) === true;
   return hasTargetAnswered && findUnmetRequirement(survey, instance.name, target, false) === undefined;
-}
-
-/**
- * The most instances that one job fails over. The number is small because a start that fails or hangs delays
- * the later instances of the same job.
- */
-const MAX_IN_ONE_JOB = 5;
-
-/**
- * Packs several failovers into each job (see src/ganeti/multi-instance-jobs.ts).
- *
- * This is done only if there are far more failovers than may run at once. Separate jobs would then wait for
- * each other anyway. The instances of a job have the same target node and the same storage.
- * Scenario: `many-failovers-share-a-few-jobs`.
- *
- * @param keyOf Returns equal keys for steps that may share a job, and undefined for a step that needs its
- * own.
- */
-export function batchFailoversIntoJobs<Step extends UrgentStep>(
-  steps: readonly Step[],
-  limits: RepairConcurrencyLimits,
-  keyOf: (step: Step) => string | undefined,
-): readonly (readonly Step[])[] {
-  const targetOf = ({ action, instance }: Step): string | undefined => action.target ?? instance.secondary;
-  const targetCount = new Set(steps.map(targetOf)).size;
-  const parallelJobs = Math.min(limits.cluster, limits.node * targetCount);
-  const isWorthSharing = steps.length >= 2 * parallelJobs;
-  const jobSize = isWorthSharing ? Math.min(MAX_IN_ONE_JOB, Math.ceil(steps.length / parallelJobs)) : 1;
-
-  const jobs: Step[][] = [];
-  const lastJobByKey = new Map<string, Step[]>();
-  for (const step of steps) {
-    const sharedKey = step.action.memoryLimit === undefined ? keyOf(step) : undefined;
-    const key = `${targetOf(step)} ${nameStorage(step.instance)} ${sharedKey ?? step.instance.name}`;
-
-    let job = lastJobByKey.get(key);
-    if (job === undefined || job.length >= jobSize) {
-      job = [];
-      jobs.push(job);
-      lastJobByKey.set(key, job);
-    }
-    job.push(step);
-  }
-  return jobs;
 }

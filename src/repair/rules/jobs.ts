@@ -61,8 +61,7 @@ export function isUnfinishedRepairJob({ status, repair }: RepairJob): boolean {
 
 /** The jobs that a repair pass has loaded, indexed to avoid a search of the whole list for each instance. */
 export interface JobIndex {
-  /** The jobs by ID. A job that fails over several instances has one entry for each of them. */
-  readonly byId: ReadonlyMap<number, readonly RepairJob[]>;
+  readonly byId: ReadonlyMap<number, RepairJob>;
   /** The jobs by repair ID, except those that only change tags. */
   readonly byRepair: ReadonlyMap<string | undefined, readonly RepairJob[]>;
   /** The unfinished jobs, by instance name. */
@@ -73,7 +72,7 @@ export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
   // Sort by ID, because Ganeti may return the jobs in any order.
   const sorted = jobs.toSorted((left, right) => left.id - right.id);
   return {
-    byId: Map.groupBy(sorted, ({ id }) => id),
+    byId: new Map(jobs.map((job) => [job.id, job])),
     byRepair: Map.groupBy(
       sorted.filter(({ tagsOnly }) => !tagsOnly),
       ({ repair }) => repair,
@@ -104,8 +103,8 @@ export function findListedJobs(
   };
 
   return pending.jobs
-    .filter((id) => byId.has(id))
-    .map((id) => byId.get(id)?.find(isOfRepair) ?? createGoneJob(id));
+    .flatMap((id) => byId.get(id) ?? [])
+    .map((job) => (isOfRepair(job) ? job : createGoneJob(job.id)));
 }
 
 /**

@@ -21,25 +21,21 @@ export function explainReplacement(
   pass: ReplacementFacts,
 ): string | undefined {
   const whyStuck = explainJobBehindHangingStorage(job, instance, pass.plan.hanging);
-  return whyStuck !== undefined && willReplaceJob(job.id, pass) ? whyStuck : undefined;
+  return whyStuck !== undefined && willReplaceJob(job, pass) ? whyStuck : undefined;
 }
 
 /**
- * Whether the daemon or command that has made this plan would give each instance of a job a new job.
+ * Whether the daemon or command that has made this plan would give the job's instance a new job.
  * The plan of `gnt-ha repair NAME` has no other instances.
  * Scenario: `a-pause-cancels-no-failover-that-waits-behind-a-slow-start`.
  */
-function willReplaceJob(id: number, { facts, plan, isUnattended }: ReplacementFacts): boolean {
+function willReplaceJob(job: RepairJob, { facts, plan, isUnattended }: ReplacementFacts): boolean {
   if (facts.limits.cluster === 0 || facts.limits.node === 0) return false;
 
-  // A job of several instances is listed once for each of them.
-  const parts = facts.jobs.filter((job) => job.id === id);
-  return parts.every((job) => {
-    const instancePlan = plan.instances.find(({ instance }) => job.instances.includes(instance));
-    if (instancePlan === undefined) return false;
+  const instancePlan = plan.instances.find(({ instance }) => job.instances.includes(instance));
+  if (instancePlan === undefined) return false;
 
-    return willRepairGoOn(instancePlan, isUnattended) && isStepAllowed(job, instancePlan, facts);
-  });
+  return willRepairGoOn(instancePlan, isUnattended) && isStepAllowed(job, instancePlan, facts);
 }
 
 function willRepairGoOn(

@@ -114,20 +114,14 @@ describe('a failover that is queued behind a start on other storage', () => {
   const ALLOWED = `${P}failover`;
   const PENDING = `${P}pending:failover:a:${NOW}:`;
 
-  /** Whether the job that web1 and web2 share is canceled. The tags are those of web2. */
-  async function isCanceled({
-    tags = [ALLOWED],
-    selected = ['web1', 'web2'],
-    isUnattended = false,
-    limit = 8,
-  }) {
+  /** Whether the job of web1, which has these tags, is canceled. */
+  async function isCanceled({ tags = [ALLOWED], selected = ['web1'], isUnattended = false, limit = 8 }) {
     const facts = clusterOf(
       [
         instance('shop', { template: 'rbd', sharedStorage: 'a', tags: [ALLOWED] }),
-        instance('web1', { template: 'rbd', sharedStorage: 'b', tags: [ALLOWED] }),
-        instance('web2', { template: 'rbd', sharedStorage: 'b', tags }),
+        instance('web1', { template: 'rbd', sharedStorage: 'b', tags }),
       ],
-      { jobs: [slow, queued, { ...queued, instances: ['web2'] }], limits: { cluster: limit, node: 2 } },
+      { jobs: [slow, queued], limits: { cluster: limit, node: 2 } },
     );
     const whole = planned(facts);
     const plan = {
@@ -139,14 +133,13 @@ describe('a failover that is queued behind a start on other storage', () => {
     return events.length > 0;
   }
 
-  it('is cancelled if all its instances get a new job', async () => {
+  it('is cancelled if its instance gets a new job', async () => {
     assert.equal(await isCanceled({}), true);
     assert.equal(await isCanceled({ tags: [PENDING], isUnattended: true }), true);
   });
 
   const kept = {
     'the command names another instance': { selected: ['shop'] },
-    'the command names only one of its instances': { selected: ['web1'] },
     'the command might exit during a backoff': { tags: [ALLOWED, PENDING] },
     'the repair is suspended': { tags: [PENDING, `${P}suspend`], isUnattended: true },
     'the policy was removed': { tags: [] },

@@ -18,7 +18,6 @@ import {
   offliningBy,
   P,
   planned,
-  STATES,
   withNode,
   withObserved,
 } from './small-cluster.ts';
@@ -55,11 +54,12 @@ function inSteps(
     needs: { ofInstances: new Map(), preallocating: new Set<string>() },
     answers: new Map([['h3.lab.test', { missing: [] }]]),
   };
-  return clusterOf(
-    instances,
-    { canFailOverInSteps: true, survey, jobs, limits: { cluster: limit, node: limit } },
-    { ...STATES, 'h5.lab.test': 'dead' },
-  );
+  return clusterOf(instances, {
+    canFailOverInSteps: true,
+    survey,
+    jobs,
+    limits: { cluster: limit, node: limit },
+  });
 }
 
 interface Options extends Partial<Parameters<typeof submitRepairPlanJobs>[3]> {
@@ -150,20 +150,8 @@ describe('failovers in steps', () => {
     assert.deepEqual(opcodes, [...Array(3).fill('TAGS_SET SET_PARAMS STARTUP'), 'TAGS_SET FAILOVER']);
   });
 
-  it('share a job only if they leave the same node and write no tags', async () => {
-    const facts = inSteps([...many(3), down('web20', { primary: 'h5.lab.test' })], 2);
-    const { order, results } = await submit(facts, DAEMON);
-    assert.deepEqual(order, ['web10 web11', 'web12', 'web20']);
-    assert.deepEqual(
-      results.map((result) => 'job' in result && result.job),
-      [1, 1, 2, 3],
-    );
-    assert.equal((await submit(facts)).jobs.length, 4);
-  });
-
-  it('share no job across storage', async () => {
-    const guests = many(4).map((guest, index) => ({ ...guest, sharedStorage: `pool ${index % 2}` }));
-    assert.deepEqual((await submit(inSteps(guests, 2), DAEMON)).order, ['web10 web12', 'web11 web13']);
+  it('get one job each, even if only a few may run at once', async () => {
+    assert.deepEqual((await submit(inSteps(many(4), 2), DAEMON)).order, ['web10', 'web11', 'web12', 'web13']);
   });
 
   it('leave their tags to a job of their own if another job competes for the instance', async () => {

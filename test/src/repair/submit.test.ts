@@ -77,7 +77,7 @@ describe('the jobs of a pass', () => {
     assert.deepEqual(sent, [{ instance: 'down', ops: FAILOVER, depends: [[40, ['success']]] }]);
   });
 
-  it('cover forty instances at once if these share jobs, because a later pass finds the master busy', async () => {
+  it('cover forty instances at once, because a later pass finds the master busy', async () => {
     const names = Array.from({ length: 40 }, (_, index) => `web${index}`);
     const instances = names.map((name, index) =>
       instance(name, { ...MIRRORED, secondary: `h${3 + (index % 2)}.lab.test` }),
@@ -91,7 +91,7 @@ describe('the jobs of a pass', () => {
       isUnattended: true,
     });
     const starts = sent.flatMap(({ ops }) => ops.filter((op) => /STARTUP|FAILOVER/.test(op)));
-    assert.deepEqual({ jobs: sent.length, starts: starts.length }, { jobs: 10, starts: 40 });
+    assert.deepEqual({ jobs: sent.length, starts: starts.length }, { jobs: 40, starts: 40 });
   });
 
   it('are no longer submitted after luxid has failed to answer once', async () => {

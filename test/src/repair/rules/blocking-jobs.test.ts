@@ -307,7 +307,7 @@ for (const [title, givenJob, given, expected, rest] of RECOVERIES) {
     const jobs = [repairJob(7, { status: 'unfinished', ...givenJob })];
     const facts = clusterWith({ tags: [`${P}failover`], ...given }, { jobs, ...rest });
     const found = collectRecoveryJobs(facts, planned(facts), []);
-    assert.deepEqual([...found.jobs], expected.includes('recovery') ? [[7, ['web1']]] : []);
+    assert.deepEqual([...found.jobs], expected.includes('recovery') ? [[7, 'web1']] : []);
     assert.deepEqual(found.stranded, expected.includes('stranded') ? [7] : []);
   });
 }
@@ -315,18 +315,7 @@ for (const [title, givenJob, given, expected, rest] of RECOVERIES) {
 test('a job that this pass has submitted is a part of the recovery', () => {
   const facts = clusterWith({});
   const submitted = { job: 8, step: 'failover', on: { name: 'web1' } } as SubmittedRepairJob;
-  assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), [submitted]).jobs], [[8, ['web1']]]);
-});
-
-test('a shared job is a part of the recovery of all its instances', () => {
-  const one = clusterWith({});
-  const names = ['web1', 'web2'];
-  const facts = {
-    ...one,
-    instances: names.flatMap((name) => one.instances.map((own) => ({ ...own, name }))),
-  };
-  const parts = names.map((name) => ({ job: 8, step: 'failover', on: { name } }) as SubmittedRepairJob);
-  assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), parts).jobs], [[8, names]]);
+  assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), [submitted]).jobs], [[8, 'web1']]);
 });
 
 test('a job is not in its own way, and a migration steps aside only for a recovery of its own instance', () => {
