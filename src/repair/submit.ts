@@ -76,8 +76,8 @@ interface SubmitOptions {
   readonly isUnattended?: boolean;
   /** The objects whose tags cannot be written now, each with the reason. The keys come from `toObjectKey`. */
   readonly failing: ReadonlyMap<string, string>;
-  /** The nodes that are offline by now, although the plan may know only of the jobs that mark them. */
-  readonly markedOffline?: readonly string[];
+  /** The nodes that a running opcode is marking offline at this moment. */
+  readonly beingMarkedOffline?: readonly string[];
 }
 
 /** The state of one call of `submitRepairPlanJobs`. */
@@ -370,7 +370,7 @@ function requestStepJob(
 
   // Depend on the success of the jobs that mark the instance's nodes offline, because Ganeti refuses a
   // failover from an online node that does not answer.
-  const offlineJobIds = listAwaitedOfflineJobs(nodes, submission.markedOffline ?? []);
+  const offlineJobIds = listNeededOfflineJobs(submission, step, nodes);
 
   // If a node is evacuated because it has reported a fault, Ganeti's design requires the ID of that incident
   // in the reason trail of each job.
@@ -402,17 +402,18 @@ function requestStepJob(
 }
 
 /**
- * Returns the jobs that have yet to set the offline flag of one of these nodes.
+ * Returns the jobs that mark these nodes offline, and on whose success a step has to depend.
  *
- * Such a job goes on for seconds after it has set the flag, to remove the node's SSH key from all other nodes.
- * A failover without the dependency starts its process meanwhile, and only waits for the node's lock.
+ * A job with a dependency gets its process only afterwards. A failover in steps needs none on a job that already
+ * holds the node's lock: it waits for that lock, and its precondition then checks that the node is offline.
  */
-function listAwaitedOfflineJobs(
+function listNeededOfflineJobs(
+  { beingMarkedOffline = [] }: PlanSubmission,
+  { isInSteps = false }: PlannedStep,
   nodes: readonly RepairNode[],
-  markedOffline: readonly string[],
 ): readonly number[] {
   return nodes
-    .filter(({ name }) => !markedOffline.includes(name))
+    .filter(({ name }) => !(isInSteps && beingMarkedOffline.includes(name)))
     .map(({ offlineBy }) => offlineBy)
     .filter((id) => id !== undefined);
 }

@@ -132,10 +132,13 @@ describe('the order of repair jobs', () => {
     assert.deepEqual((await submit(offliningBy(clusterOf([UNMIRRORED]), 40))).order, ['unmirrored 40']);
   });
 
-  it('makes a failover depend on the offline job only until that job has set the flag', async () => {
-    const facts = offliningBy(clusterOf([WEB]), 40);
-    assert.deepEqual((await submit(facts, { markedOffline: ['h5.lab.test'] })).order, ['web 40']);
-    assert.deepEqual((await submit(facts, { markedOffline: ['h1.lab.test'] })).order, ['web']);
+  it('lets only a failover in steps do without the dependency on an offline job that runs', async () => {
+    const facts = offliningBy(inSteps([WEB, STOPPED]), 40);
+    const orderWhileMarking = async (node: string) =>
+      (await submit(facts, { beingMarkedOffline: [node] })).order;
+
+    assert.deepEqual(await orderWhileMarking('h5.lab.test'), ['web 40', 'stopped 40 1']);
+    assert.deepEqual(await orderWhileMarking('h1.lab.test'), ['web', 'stopped 40 1']);
   });
 
   it('is sent in calls of eight jobs', async () => {
