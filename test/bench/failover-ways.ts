@@ -24,6 +24,8 @@ export interface MeasuredDeath {
 export interface RecoveryWay {
   readonly title: string;
   readonly storages: readonly GuestStorage[];
+  /** How long the cluster rests before a power cut, so that the preparations do not slow the recovery. */
+  readonly settleMs?: number;
   configure(lab: Lab): Promise<void>;
   /** Does the administrator's part, beginning at the moment at which the fencing is confirmed. */
   react?(lab: Lab, death: MeasuredDeath, isOver: () => boolean): Promise<void>;
@@ -38,6 +40,7 @@ export const RECOVERY_WAYS = {
   'ganeti-ha': {
     title: 'ganeti-ha',
     storages: ['shared storage', 'DRBD'],
+    settleMs: 15_000,
     configure: configureBySetup,
     readmit: bootAndReadmit,
   },

@@ -5,7 +5,7 @@ import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { addGuests } from '../lab/guests/guests.ts';
+import { addGuests, assertNothingLost, listenToGuests } from '../lab/guests/guests.ts';
 import { masterOf } from '../lab/instances.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { findFirstMove } from '../lab/running.ts';
@@ -28,14 +28,17 @@ interface Trial {
   readonly dies: (typeof VICTIMS)[number];
 }
 
-interface TrialResult extends Trial {
-  readonly way: RecoveryWay;
-  /** The time from the fencing until the guest's process ran, or infinity if it did not. */
+/** The times of one recovery, which are infinite if the guest did not come back. */
+interface RecoverySeconds {
+  /** From the fencing until the guest's process ran. */
   readonly seconds: number;
+  /** From the power cut until the guest acknowledged a write again. */
+  readonly awaySeconds: number;
 }
 
-/** How long the cluster rests before a power cut, so that the preparations do not slow the recovery. */
-const SETTLE_MS = 15_000;
+interface TrialResult extends Trial, RecoverySeconds {
+  readonly way: RecoveryWay;
+}
 
 const POLL_MS = 250;
 
@@ -66,6 +69,7 @@ export async function benchFailover(selected = 'all', roundsText = '3'): Promise
 
   console.log(`\n${formatTable(results).join('\n')}`);
   const ours = results.filter(({ way }) => way === RECOVERY_WAYS['ganeti-ha']);
+  if (ours.length > 0) console.log(`\n${formatAbsences(ours).join('\n')}`);
   return ours.every(({ seconds }) => Number.isFinite(seconds)) ? 0 : 1;
 }
 
@@ -85,9 +89,9 @@ async function measureInNewLab(way: RecoveryWay, trials: readonly Trial[]): Prom
   try {
     await way.configure(lab);
     for (const [index, trial] of trials.entries()) {
-      const death = await addGuestAndCutPower(lab, `web${index}`, trial);
+      const death = await addGuestOnVictim(lab, `web${index}`, trial);
       console.log(`${way.title}, ${trial.storage}, ${trial.dies} dies at a load of ${loadavg()[0]}`);
-      results.push({ ...trial, way, seconds: await measureRecovery(lab, way, death) });
+      results.push({ ...trial, way, ...(await cutPowerAndMeasure(lab, way, death)) });
       if (results.length === trials.length) break;
 
       await way.readmit?.(lab, death.victim);
@@ -101,27 +105,42 @@ async function measureInNewLab(way: RecoveryWay, trials: readonly Trial[]): Prom
   }
 }
 
-async function addGuestAndCutPower(
-  lab: Lab,
-  guest: string,
-  { storage, dies }: Trial,
-): Promise<MeasuredDeath> {
+type PlannedDeath = Omit<MeasuredDeath, 'killed'>;
+
+async function addGuestOnVictim(lab: Lab, guest: string, { storage, dies }: Trial): Promise<PlannedDeath> {
   const master = await masterOf(lab);
   const [spare = '', plainNode = ''] = lab.hosts.filter((host) => host !== master);
   const victim = dies === 'the master' ? master : plainNode;
 
   await addGuests(lab, [{ name: guest, host: victim, ...(storage === 'DRBD' && { secondary: spare }) }]);
   if (storage === 'DRBD') await waitForDrbd(lab, spare, /ds:UpToDate\/UpToDate/, 120_000);
-  await sleep(SETTLE_MS);
-
-  const killed = Date.now() / 1000;
-  await lab.kill(victim);
-  return { guest, victim, master, spare, killed };
+  return { guest, victim, master, spare };
 }
 
-/** Prints the stages of one recovery, and returns the seconds from the fencing until the guest's process ran. */
+/** Cuts the victim's power, and waits until its guest writes again. Throws if the guest has lost a write. */
+async function cutPowerAndMeasure(lab: Lab, way: RecoveryWay, death: PlannedDeath): Promise<RecoverySeconds> {
+  const client = listenToGuests(lab);
+  try {
+    await Promise.all([sleep(way.settleMs), client.waitUntilHeard(death.guest)]);
+    const killed = Date.now() / 1000;
+    await lab.kill(death.victim);
+
+    const seconds = await measureRecovery(lab, way, { ...death, killed });
+    if (!Number.isFinite(seconds)) return { seconds, awaySeconds: seconds };
+
+    await client.waitUntilHeard(death.guest);
+    const awaySeconds = Date.now() / 1000 - killed;
+    assertNothingLost(client.verdict());
+    await printStages(lab, { ...death, killed }, seconds, awaySeconds);
+    return { seconds, awaySeconds };
+  } finally {
+    client.close();
+  }
+}
+
+/** Returns the seconds from the fencing until the guest's process ran. */
 async function measureRecovery(lab: Lab, way: RecoveryWay, death: MeasuredDeath): Promise<number> {
-  const { guest, victim, master, killed } = death;
+  const { guest, victim, killed } = death;
   const fenced = await lab.waitFor(
     'the fencing',
     () => failoverTimes(lab, victim, killed).fenced,
@@ -139,31 +158,57 @@ async function measureRecovery(lab: Lab, way: RecoveryWay, death: MeasuredDeath)
     console.log(`  not recovered: ${JSON.stringify(failoverTimes(lab, victim, killed))}`);
     return Number.POSITIVE_INFINITY;
   }
+  return started - fenced;
+}
 
-  const { masterUp, marked, offline } = await waitForOffline(lab, victim, killed, 60_000);
+async function printStages(
+  lab: Lab,
+  { victim, master, killed }: MeasuredDeath,
+  seconds: number,
+  awaySeconds: number,
+): Promise<void> {
+  const {
+    fenced = Number.NaN,
+    masterUp,
+    marked,
+    offline,
+  } = await waitForOffline(lab, victim, killed, 60_000);
   const stages = Object.entries({
     'power cut': killed,
     'new master': victim === master ? masterUp : undefined,
     'offline flag': marked,
     'end of the offline job': offline,
-    'guest process': started,
+    'guest process': fenced + seconds,
+    'first write': killed + awaySeconds,
   });
   const texts = stages.flatMap(([name, at]) =>
     at === undefined ? [] : `${name} ${(at - fenced).toFixed(1)}`,
   );
   console.log(`  seconds from the fencing: ${texts.join(', ')}`);
-  return started - fenced;
+}
+
+function formatRow(title: string, cell: (dies: Trial['dies']) => string): string {
+  return `| ${[title, ...VICTIMS.map(cell)].join(' | ')} |`;
+}
+
+function formatHeading(title: string): string[] {
+  return [formatRow(title, (dies) => `${dies} dies`), formatRow('---', () => '---')];
+}
+
+/** Returns a Markdown table of the times for which the guests were away. */
+function formatAbsences(results: readonly TrialResult[]): readonly string[] {
+  const rows = [...Map.groupBy(results, ({ storage }) => storage)].map(([storage, runs]) =>
+    formatRow(`power cut -> guest on ${storage} answers`, (dies) =>
+      formatMedian(runs.filter((run) => run.dies === dies).map(({ awaySeconds }) => awaySeconds)),
+    ),
+  );
+  return [...formatHeading('with ganeti-ha'), ...rows];
 }
 
 /** Returns a Markdown table. Each reference is followed by the ratio of ganeti-ha's median to its own. */
 function formatTable(results: readonly TrialResult[]): readonly string[] {
   const ours: RecoveryWay = RECOVERY_WAYS['ganeti-ha'];
-  const formatRow = (title: string, cell: (dies: Trial['dies']) => string): string =>
-    `| ${[title, ...VICTIMS.map(cell)].join(' | ')} |`;
-  const lines = [
-    formatRow('fencing -> guest process', (dies) => `${dies} dies`),
-    formatRow('---', () => '---'),
-  ];
+  const lines = formatHeading('fencing -> guest process');
 
   for (const [storage, runs] of Map.groupBy(results, (result) => result.storage)) {
     const ways = new Set(runs.map(({ way }) => way));
