@@ -104,7 +104,7 @@ interface HostActions {
 interface GuestActions {
   killGuest(name: string): void;
   /** Kills the processes of the running jobs on all hosts. */
-  killJobs(): void;
+  killJobs(onlyId?: number): void;
   shutDownFromInside(name: string): void;
   pressPowerButton(name: string): void;
   /** Makes QEMU stop the guest, as after a disk error or a `stop` in its monitor. */
@@ -282,7 +282,9 @@ function createGuestActions(ganeti: Ganeti): GuestActions {
       ganeti.faults.cutMirrors = hosts;
       settleMirrors(ganeti);
     },
-    killJobs: () => ganeti.hosts.forEach(killJobs),
+    killJobs: (onlyId) => {
+      for (const ganetiHost of ganeti.hosts.values()) killJobs(ganetiHost, onlyId);
+    },
     killGuest: whereItRuns((ganetiHost, name) => killGuest(ganeti, ganetiHost, name, 'is killed')),
     shutDownFromInside: whereItRuns((ganetiHost, name) => shutDownFromInside(ganeti, ganetiHost, name)),
     pressPowerButton: whereItRuns((ganetiHost, name) => {

@@ -258,15 +258,22 @@ export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: 
 /** The process id in the file of a killed job. No simulated process has it. */
 const KILLED_PID = 4_000_000;
 
-/** Kills the processes of all jobs. Each leaves its file, and luxid goes on showing it as running. */
-export function killJobs({ jobProcesses: running, jobs, host }: GanetiHost): void {
+/**
+ * Kills the processes of all jobs, or of one. Each leaves its file, and luxid goes on showing it as running.
+ * A queued job survives, because it has no process in Ganeti.
+ */
+export function killJobs({ jobProcesses: running, jobs, host }: GanetiHost, onlyId?: number): void {
   for (const [id, process] of running) {
-    const ops = jobs.get(id)?.opstatus.map((status) => ({ status }));
+    const job = jobs.get(id);
+    const isChosen = onlyId === undefined || id === onlyId;
+    if (!isChosen || job?.status === 'queued') continue;
+
+    const ops = job?.opstatus.map((status, index) => ({ status, input: job.ops[index] }));
     const text = JSON.stringify({ id, ops, livelock: livelockOf(id), process_id: KILLED_PID });
     host.disk.write(`${DATA_DIR}/queue/job-${id}`, text);
     Object.assign(process, { cancelled: true, isKilled: true });
+    running.delete(id);
   }
-  running.clear();
 }
 
 function pidOf(id: number): number {

@@ -208,9 +208,9 @@ export const instanceVerbs: Verbs = {
   ),
   'kill-guest': guestVerb('its QEMU is killed', (ganeti, name) => ganeti.killGuest(name)),
   'kill-jobs': {
-    usage: '',
-    description: 'the processes of all running jobs are killed',
-    act: ({ ganeti }) => ganeti.killJobs(),
+    usage: '[JOB]',
+    description: 'the processes of all running jobs are killed, or only that of this job',
+    act: ({ ganeti }, [id]) => ganeti.killJobs(id === undefined ? undefined : Number(id)),
   },
   'pause-guest': guestVerb('QEMU stops the guest, as after a disk error', (ganeti, name) =>
     ganeti.pauseGuest(name, 'io-error'),
