@@ -163,6 +163,13 @@ export interface InstanceStateInHook {
   readonly secondary: string | undefined;
 }
 
+const NOT_OFFLINE_TEXT = 'is not offline, so it stays there';
+
+/** Whether a job's error says that our pre-hook has refused a failover because the primary node is online. */
+export function isPrimaryNotOfflineError(error: string): boolean {
+  return error.startsWith('HooksAbort') && error.includes(NOT_OFFLINE_TEXT);
+}
+
 /**
  * Checks the preconditions in an opcode's reason trail, such as `only-if:unmoved`. Only opcodes submitted by
  * ganeti-ha are checked.
@@ -181,7 +188,7 @@ export function findViolatedPrecondition(op: Opcode, instance: InstanceStateInHo
   }
 
   if (!texts.includes(JOB_CONDITIONS.isPrimaryOffline)) return undefined;
-  if (!isPrimaryOffline) return `its node ${primary} is not offline, so it stays there`;
+  if (!isPrimaryOffline) return `its node ${primary} ${NOT_OFFLINE_TEXT}`;
 
   const isTargetValid = secondary === undefined || op.pnode === secondary;
   return isTargetValid ? undefined : `its mirror is on ${secondary} now, so it is not moved`;
