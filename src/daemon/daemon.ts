@@ -184,6 +184,7 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
 
     // After a minimum idle time, the next repair pass begins when the cluster changes or the regular interval
     // ends. The guests of a node that has just died do not wait for the end of that idle time.
+    // Scenario: `a-slow-pass-does-not-delay-the-guests-of-the-next-dead-node`.
     const { restEndMs, nextPassMs } = scheduleNextPass(env, state, pass, tookMs);
     const isPassDue = (): boolean =>
       clock.monotonic() >= nextPassMs ||
@@ -208,6 +209,7 @@ function scheduleNextPass(
   if (pass?.hasCanceledJobs === true) return { restEndMs: nowMs, nextPassMs: nowMs };
 
   // A guest that waits for DRBD stays down too, usually for less time than the rest would take.
+  // Scenario: `a-slow-pass-does-not-delay-a-failover-that-waits-for-drbd`.
   const restMs = hasFailoverWaitingForDrbd(pass) ? 0 : Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
   const restEndMs = nowMs + restMs;
   const regularMs = restEndMs + computeNextPassDelayMs(state, pass);
