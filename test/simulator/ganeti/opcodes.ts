@@ -14,6 +14,7 @@ import {
   withInstance,
   withNode,
 } from './config.ts';
+import { passGate } from './gate.ts';
 import { findInstanceOpcode } from './instance-jobs.ts';
 import { getInstanceEntry } from './instances.ts';
 import {
@@ -260,8 +261,16 @@ export async function runOpcode(
   if (fault !== undefined && 'slowMs' in fault) await task.sleep(fault.slowMs);
 
   await task.sleep(OPCODE_MS / 2);
-  if (fault !== undefined && 'error' in fault) throw new OpcodeError(fault.error[0], ...fault.error[1]);
-  const result = await executeOpcode({ ...createOperation(ganeti, task, op), ...callbacks });
+  const operation = { ...createOperation(ganeti, task, op), ...callbacks };
+  if (fault !== undefined && 'error' in fault) {
+    // Ganeti runs the pre-hooks before the execution can fail. That matters for a change of the primary node,
+    // which our hook refuses after a failed offline job.
+    const reachesHook = fault.error[0] === 'OpExecError' && typeof op.pnode === 'string';
+    if (reachesHook) await passGate(operation, getInstanceEntry(operation));
+    throw new OpcodeError(fault.error[0], ...fault.error[1]);
+  }
+
+  const result = await executeOpcode(operation);
   await task.sleep(OPCODE_MS / 2);
   return result;
 }
