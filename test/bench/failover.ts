@@ -62,9 +62,10 @@ export async function benchFailover(selected = 'all', roundsText = '3'): Promise
   const rounds = Number(roundsText);
   if (selected === 'token') return (await benchToken(rounds)) ? 0 : 1;
 
+  // The references run first: no drill covers them, and a broken one should end the run early.
   const results: TrialResult[] = [];
-  for (const [, way] of ways) {
-    for (const trials of planLabs(way, rounds)) results.push(...(await measureInNewLab(way, trials)));
+  for (const [, way] of ways.toReversed()) {
+    for (const trials of planLabs(way, rounds)) results.unshift(...(await measureInNewLab(way, trials)));
   }
 
   console.log(`\n${formatTable(results).join('\n')}`);
