@@ -100,9 +100,12 @@ async function configureExampleAgents(lab: Lab): Promise<void> {
     'set -e',
     'gnt-cluster add-tags ganeti:watcher:autorepair:failover',
     'pcs property set concurrent-fencing=true',
-    'pcs resource create node ocf:upstream:node-role',
-    'pcs resource clone node meta notify=true',
-    'pcs resource create master ocf:upstream:master-role op start timeout=300s meta resource-stickiness=1000',
+    // The resources are added in one step, because these agents fail every stop, which gets their node fenced.
+    'pcs cluster cib /tmp/cib',
+    'pcs -f /tmp/cib resource create node ocf:upstream:node-role',
+    'pcs -f /tmp/cib resource clone node meta notify=true',
+    'pcs -f /tmp/cib resource create master ocf:upstream:master-role op start timeout=300s meta resource-stickiness=1000',
+    'pcs cluster cib-push /tmp/cib --config',
   ];
   await lab.exec('h1', script.join('\n'), { timeoutMs: 120_000 });
   await lab.waitFor(
