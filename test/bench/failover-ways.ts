@@ -59,6 +59,8 @@ export const RECOVERY_WAYS = {
   },
 } as const satisfies Record<string, RecoveryWay>;
 
+const MARK_OFFLINE = ['gnt-node', 'modify', '--force', '--offline=yes', '--auto-promote'];
+
 /** Runs the commands of Ganeti's manual without a pause between them. */
 async function typeCommands(lab: Lab, { guest, victim, master, spare }: MeasuredDeath): Promise<void> {
   const isMasterDead = victim === master;
@@ -67,21 +69,33 @@ async function typeCommands(lab: Lab, { guest, victim, master, spare }: Measured
 
   // The exit code is 1 after a successful failover if the master IP is slow.
   if (isMasterDead) await run(['gnt-cluster', 'master-failover'], false);
-  await run(['gnt-node', 'modify', '--force', '--offline=yes', '--auto-promote', victim]);
+  await run([...MARK_OFFLINE, victim]);
   await run(['gnt-instance', 'failover', '--force', '--target-node', spare, guest]);
 }
 
-/** Calls harep as soon as the agents have marked the node offline, and again until the guest runs. */
+/** Calls harep as soon as the node is marked offline, and again until the guest runs. */
 async function callHarep(lab: Lab, death: MeasuredDeath, isOver: () => boolean): Promise<void> {
   const { victim, master, killed } = death;
-  const readTimes = () => failoverTimes(lab, victim, killed);
-  const isMarked = () => isOver() || readTimes().marked !== undefined;
+  const host = victim === master ? await markOldMasterOffline(lab, death) : master;
+
+  const isMarked = () => isOver() || failoverTimes(lab, victim, killed).marked !== undefined;
   await lab.waitFor('the offline mark', isMarked, 2 * RECOVERY_LIMIT_MS, 100);
 
-  const host = victim === master ? readTimes().masterHost : master;
-  while (host !== undefined && !isOver()) {
+  while (!isOver()) {
     await lab.exec(host, ['harep'], { check: false, timeoutMs: RECOVERY_LIMIT_MS });
   }
+}
+
+/**
+ * Marks the dead master offline as soon as the agents have moved its role, and returns the new master.
+ * The example agents never do this, because Pacemaker notifies them before there is a new master.
+ */
+async function markOldMasterOffline(lab: Lab, { victim, killed }: MeasuredDeath): Promise<string> {
+  const findMaster = () => failoverTimes(lab, victim, killed).masterHost;
+  const master = await lab.waitFor('the new master', findMaster, RECOVERY_LIMIT_MS, 100);
+
+  await lab.exec(master, [...MARK_OFFLINE, victim], { timeoutMs: RECOVERY_LIMIT_MS });
+  return master;
 }
 
 const AGENTS = '/usr/lib/ocf/resource.d/upstream';
