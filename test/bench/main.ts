@@ -9,7 +9,6 @@ import { BUDGET, missed, type Row } from './budget.ts';
 import { type Case, casesOf } from './cases.ts';
 import { benchCheck } from './check.ts';
 import { measureIdleDaemon } from './daemon.ts';
-import { benchDemo } from './demo.ts';
 import { benchFailover } from './failover.ts';
 import { benchFlood } from './flood.ts';
 import { benchHandler } from './handler.ts';
@@ -94,9 +93,6 @@ switch (process.argv[2]) {
     break;
   case 'flood':
     process.exitCode = await benchFlood();
-    break;
-  case 'demo':
-    process.exitCode = await benchDemo(process.argv[3]);
     break;
   case 'noded':
     process.exitCode = await benchNoded();

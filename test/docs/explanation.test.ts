@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
 import { countAllowedOfflineNodes } from '../../src/nodes/rules/offline-limit.ts';
-import { INTERVALS } from '../lab/demo/figures.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/offline-node.ts';
 import { readText } from './project.ts';
 
@@ -52,12 +51,19 @@ describe('the page on the architecture', () => {
 describe('the page of benchmarks', () => {
   const page = readText('docs/explanation/benchmarks.md');
 
-  it('has the rows that the demo prints between its markers', () => {
-    const [, figures = ''] = /<!-- figures:begin -->\n([\s\S]*)<!-- figures:end -->/.exec(page) ?? [];
-    assert.deepEqual(
-      [...figures.matchAll(/^\| (.*?) \|/gm)].slice(2).map(([, title]) => title),
-      INTERVALS.map(({ title }) => title),
-    );
+  it('has two rows of ratios, which agree with the medians above them', () => {
+    const comparisons = [...page.matchAll(/^(.*)\n(.*)\n(\| \*\*ratio.*)$/gm)];
+    const listMedians = (row = '') => [...row.matchAll(/\| \**([\d.]+)/g)].map(([, text]) => Number(text));
+
+    assert.equal(comparisons.length, 2);
+    for (const [rows, ...texts] of comparisons) {
+      const [ours = [], reference = [], ratios = []] = texts.map(listMedians);
+      // The benchmark divides the medians before it rounds them.
+      const agreements = ratios.map(
+        (ratio, column) => Math.abs(ratio - Number(ours[column]) / Number(reference[column])) < 0.01,
+      );
+      assert.deepEqual(agreements, [true, true], rows);
+    }
   });
 
   it('has a row for 40 instances, and no empty cell', () => {
@@ -66,7 +72,7 @@ describe('the page of benchmarks', () => {
   });
 
   it('names the commands that measure', () => {
-    for (const command of ['bench', 'bench -- demo', 'bench -- size', 'bench -- failover']) {
+    for (const command of ['bench', 'bench -- storage', 'bench -- size', 'bench -- failover']) {
       assert.ok(page.includes(`\`npm run ${command}\``), command);
     }
   });

@@ -5,6 +5,7 @@ import { it } from 'node:test';
 import { readText } from './project.ts';
 
 const README = readText('README.md');
+const FIGURE = /[\d.]+ \([\d.]+ to [\d.]+\)/g;
 
 it('the README has at most 120 lines, and shows the architecture and both commands before its first section', () => {
   assert.ok(README.trimEnd().split('\n').length <= 120);
@@ -23,25 +24,16 @@ it('the README names only npm scripts that exist, and the right package file', (
   assert.ok(README.includes(`./build/ganeti-ha_${version}_amd64.deb`));
 });
 
-/** Returns the cells of the table of failover times on the benchmarks page, without its heading. */
-function benchmarkRows(): readonly (readonly string[])[] {
-  const page = readText('docs/explanation/benchmarks.md');
-  const [, figures = ''] = /<!-- figures:begin -->([\s\S]*)<!-- figures:end -->/.exec(page) ?? [];
-  return [...figures.matchAll(/^\| (.*) \|$/gm)].slice(2).map(([, row = '']) => row.split(' | '));
+/** Returns the figures in the row of the benchmarks page that has this title. */
+function readBenchmarkRow(title: string): readonly string[] {
+  const lines = readText('docs/explanation/benchmarks.md').split('\n');
+  return lines.find((line) => line.startsWith(`| ${title} |`))?.match(FIGURE) ?? [];
 }
 
 it('the figures in the README are those of the benchmarks', () => {
-  const [shared, drbd] = benchmarkRows().filter(([title]) => title?.startsWith('power cut -> guest'));
-  const [, ceph, nfs] =
-    /^\| power cut -> the guest writes \| (.*) \| (.*) \|$/m.exec(
-      readText('docs/explanation/benchmarks.md'),
-    ) ?? [];
+  const [shared, sharedOnMaster] = readBenchmarkRow('power cut -> guest on shared storage answers');
+  const [drbd] = readBenchmarkRow('power cut -> guest on DRBD answers');
+  const [ceph, nfs] = readBenchmarkRow('power cut -> the guest writes');
 
-  assert.deepEqual(README.match(/[\d.]+ \([\d.]+ to [\d.]+\)/g), [
-    shared?.[1],
-    shared?.[2],
-    drbd?.[1],
-    ceph,
-    nfs,
-  ]);
+  assert.deepEqual(README.match(FIGURE), [shared, sharedOnMaster, drbd, ceph, nfs]);
 });

@@ -1,4 +1,4 @@
-// What the demo measures, and the table that it prints. docs/explanation/benchmarks.md shows it, too.
+// What the demo measures, and the table that it prints.
 
 import type { OfflineTimes } from '../timeline.ts';
 
@@ -26,13 +26,13 @@ export interface DemoTimes {
   readonly master: FailureTimes;
 }
 
-export interface Interval {
+interface Interval {
   readonly title: string;
   readonly from: 'killed' | 'detected' | 'fenced';
   readonly to: 'detected' | 'fenced' | 'masterUp' | 'offline' | 'started' | 'heard' | 'heardOnDrbd';
 }
 
-export const INTERVALS: readonly Interval[] = [
+const INTERVALS: readonly Interval[] = [
   { title: 'power cut -> noticed by corosync', from: 'killed', to: 'detected' },
   { title: 'noticed -> fencing confirmed', from: 'detected', to: 'fenced' },
   { title: 'fencing confirmed -> new master up', from: 'fenced', to: 'masterUp' },
@@ -46,7 +46,7 @@ export const INTERVALS: readonly Interval[] = [
  * Returns the length of an interval, or undefined if one of its steps did not happen. For example, no new
  * master starts when an ordinary node dies.
  */
-export function measureInterval(times: FailureTimes, { from, to }: Interval): number | undefined {
+function measureInterval(times: FailureTimes, { from, to }: Interval): number | undefined {
   const fromSeconds = times[from];
   const toSeconds = times[to];
   return fromSeconds === undefined || toSeconds === undefined ? undefined : toSeconds - fromSeconds;

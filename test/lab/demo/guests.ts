@@ -36,7 +36,7 @@ const GUESTS: readonly NewGuest[] = [
 /** The guest on DRBD. It fails over twice, so that each failure hits both kinds of storage. */
 const GUESTS_ON_DRBD: readonly NewGuest[] = [{ name: 'db', host: 'h3', secondary: 'h1' }];
 
-export interface GuestDemoResult extends DemoTimes {
+interface GuestDemoResult extends DemoTimes {
   readonly verdict: Verdict;
 }
 
