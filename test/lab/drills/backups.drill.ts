@@ -203,7 +203,16 @@ drill(
   },
 );
 
-/** The first may be done before DRBD has noticed the death for the others. Fewer than four would then take the plain way. */
+/** Returns the queued jobs that the daemon has replaced to bypass a slow start, as it does on a busy machine. */
+async function listJobsReplacedForSlowStart(lab: Lab, master: string): Promise<readonly number[]> {
+  const { stdout } = await lab.exec(master, ['cat', '/var/lib/ganeti-ha/events.jsonl']);
+  const events = stdout
+    .split('\n')
+    .filter((line) => line.includes('a start is slow on'))
+    .map((line) => JSON.parse(line) as { readonly job: number; readonly done: boolean });
+  return events.filter(({ done }) => done).map(({ job }) => job);
+}
+
 const MIRRORED = ['data1', 'data2', 'data3', 'data4', 'data5', 'data6'];
 
 drill(
@@ -219,13 +228,17 @@ drill(
     await waitUntilSettled(lab, client, MIRRORED, 300_000);
     const jobs = (await lab.gntJobs(master)).filter(({ id }) => Number(id) > lastBefore);
     const moves = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
-    assert.deepEqual(
-      moves.map(({ status }) => status),
-      MIRRORED.map(() => 'success'),
-    );
+    const replaced = await listJobsReplacedForSlowStart(lab, master);
+    for (const name of MIRRORED) {
+      const outcomes = moves
+        .filter(({ summary }) => summary.includes(fullName(name)))
+        .map(({ id, status }) => (replaced.includes(Number(id)) ? 'replaced' : status));
+      // A job that was canceled after its first step is replaced by a start, which is no move.
+      assert.match(outcomes.join(' '), /^(replaced )*(replaced|success)$/, name);
+    }
     assert.ok(
-      moves.some(({ summary }) => summary.includes('SET_PARAMS')),
-      'all took the plain way',
+      moves.every(({ summary }) => summary.includes('SET_PARAMS')),
+      "a guest was moved by Ganeti's own failover",
     );
     const lastEnd = Math.max(...moves.map(({ ended = Number.NaN }) => ended));
     // The records of the ended repairs may still wait in the queue.
