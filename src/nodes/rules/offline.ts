@@ -106,6 +106,11 @@ export function isOffliningTemporarilyBlocked(decision: MarkOfflineDecision): bo
   return decision.kind === 'blocked' && decision.rule !== 'name';
 }
 
+/** Whether a job to mark the node offline is about to be submitted, is under way, or will be tried again. */
+export function isOfflineJobDueOrPending(decision: MarkOfflineDecision): boolean {
+  return decision.kind === 'offline' || decision.rule === 'job-pending';
+}
+
 /** The decision whether to mark one node offline. */
 export type MarkOfflineDecision = {
   readonly about: 'offline';

@@ -23,6 +23,7 @@ import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import { findMarkOfflineJobsWithoutPowerOff, hasUnfinishedJob } from './jobs.ts';
+import { isOfflineJobDueOrPending } from './offline.ts';
 import type { NodePassPlan } from './plan.ts';
 import {
   findAdministratorClaim,
@@ -189,9 +190,7 @@ function isRecoveryOver(state: ClusterNode, snapshot: NodesSnapshot, plan: NodeP
     return isPoweredOffByFencing(state) && sinceFencingMs >= MASTER_FAILOVER_MS;
   }
 
-  const isMarkingOffline = plan.offline.some(
-    (decision) => decision.kind === 'offline' || decision.rule === 'job-pending',
-  );
+  const isMarkingOffline = plan.offline.some(isOfflineJobDueOrPending);
   const isPowerOffDue =
     settings.usePoweroff &&
     findMarkOfflineJobsWithoutPowerOff(entries, nowMs).some(({ node }) => node === state.node);

@@ -26,7 +26,11 @@ import { adviseReturnOfNode } from '../../problems/remedies.ts';
 import { advise, type Remedy, RUN_ON_MASTER } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../../state/maintenance-tags.ts';
-import type { MarkOfflineDecision, ReasonNotToMarkOffline } from './offline.ts';
+import {
+  isOfflineJobDueOrPending,
+  type MarkOfflineDecision,
+  type ReasonNotToMarkOffline,
+} from './offline.ts';
 import type { MarkOfflineOrReadmitDecision, NodePassPlan } from './plan.ts';
 import { canReadmitSwitchOn, decidePowerOn, type PowerOnDecision } from './power-on.ts';
 
@@ -65,7 +69,14 @@ export function describeNoMasterSuccessor(successors: MasterSuccessors): Problem
 export function listNodeProblems(snapshot: NodesSnapshot, plan: NodePassPlan): readonly Problem[] {
   return plan.states.flatMap((observed) => {
     const problem = describeNode(observed, snapshot, plan);
-    return problem === undefined ? [] : [addPowerOnOutlook(problem, decidePowerOn(observed, snapshot, plan))];
+    if (problem === undefined) return [];
+
+    // Until a node is offline, all its guests seem to need it. Most will fail over, and the node then stays off.
+    const powerOn = decidePowerOn(observed, snapshot, plan);
+    const awaitsOfflineJob = plan.offline.some(
+      (decision) => decision.node === observed.node && isOfflineJobDueOrPending(decision),
+    );
+    return [awaitsOfflineJob && powerOn?.kind === 'wait' ? problem : addPowerOnOutlook(problem, powerOn)];
   });
 }
 

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
 import { planNodePass } from '../../../../src/nodes/rules/plan.ts';
 import { canReadmitSwitchOn, decidePowerOn } from '../../../../src/nodes/rules/power-on.ts';
+import { listNodeProblems } from '../../../../src/nodes/rules/problems.ts';
 import { MIN_RETURN_INTERVAL_MS as DAY, determineOfflineCause } from '../../../../src/nodes/rules/returns.ts';
 import {
   NOW,
@@ -186,4 +187,18 @@ it('an offline member keeps a fenced node off, unless it votes for the present m
 
   assert.equal(decideWith([]), 'blocked');
   assert.equal(decideWith(['c']), 'power-on');
+});
+
+it('no power-on is promised before the node is offline, because its guests may yet fail over', () => {
+  const state = { ...stateOf('b', 'fenced fencing-proven'), fencings: [LOST] };
+  const states = [stateOf('a', 'member online'), state, stateOf('c', 'member online')];
+
+  const describeWith = (offline: boolean): string => {
+    const base = snapshotOf({ node: { offline }, ...needed({ isRecovering: true }) });
+    const snapshot = { ...base, cluster: { ...base.cluster, states } };
+    return listNodeProblems(snapshot, planNodePass(snapshot))[0]?.text ?? '';
+  };
+
+  assert.equal(describeWith(false), 'b is fenced, and not marked offline yet.');
+  assert.match(describeWith(true), /It is switched on after the failovers/);
 });
