@@ -179,7 +179,7 @@ async function cancelOutdatedJob(
 
   const remedy =
     what === 'offline'
-      ? advise('When it is healthy, run', `gnt-ha readmit ${node}`)
+      ? advise('If it is offline and healthy, run', `gnt-ha readmit ${node}`)
       : advise('It may still lose power. See', `gnt-job info ${job}`);
   report(
     `${node} is a member again, but its ${what} job ${job} could not be cancelled (${message}).`,
