@@ -193,12 +193,13 @@ it('no power-on is promised before the node is offline, because its guests may y
   const state = { ...stateOf('b', 'fenced fencing-proven'), fencings: [LOST] };
   const states = [stateOf('a', 'member online'), state, stateOf('c', 'member online')];
 
-  const describeWith = (offline: boolean): string => {
-    const base = snapshotOf({ node: { offline }, ...needed({ isRecovering: true }) });
+  const describeWith = (offline: boolean, jobs: string[] = []): string => {
+    const base = snapshotOf({ node: { offline }, jobs, ...needed({ isRecovering: true }) });
     const snapshot = { ...base, cluster: { ...base.cluster, states } };
     return listNodeProblems(snapshot, planNodePass(snapshot))[0]?.text ?? '';
   };
 
   assert.equal(describeWith(false), 'b is fenced, and not marked offline yet.');
+  assert.equal(describeWith(false, ['NODE_SET_PARAMS(b)']), 'b is fenced, and not marked offline yet.');
   assert.match(describeWith(true), /It is switched on after the failovers/);
 });
