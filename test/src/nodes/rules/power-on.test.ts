@@ -194,7 +194,12 @@ it('no power-on is promised before the node is offline, because its guests may y
   const states = [stateOf('a', 'member online'), state, stateOf('c', 'member online')];
 
   const describeWith = (offline: boolean, jobs: string[] = []): string => {
-    const base = snapshotOf({ node: { offline }, jobs, ...needed({ isRecovering: true }) });
+    const base = snapshotOf({
+      node: { offline },
+      jobs,
+      areOfflineJobs: true,
+      ...needed({ isRecovering: true }),
+    });
     const snapshot = { ...base, cluster: { ...base.cluster, states } };
     return listNodeProblems(snapshot, planNodePass(snapshot))[0]?.text ?? '';
   };
