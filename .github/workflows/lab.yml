@@ -11,6 +11,10 @@ on:
       command:
         type: string
         required: true
+      reuse-package:
+        description: Whether to test the package that the CI workflow has built in this run
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -40,6 +44,14 @@ jobs:
       - name: Unpack the layers of the lab
         if: steps.cache.outputs.cache-hit == 'true'
         run: tar --extract --xattrs --xattrs-include='*' --numeric-owner --file lab-cache.tar && rm lab-cache.tar
+      - if: inputs.reuse-package
+        uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: ganeti-ha-deb
+          path: build/tested
+      - name: Select the tested package
+        if: inputs.reuse-package
+        run: echo "LAB_PACKAGE=$(realpath build/tested/*.deb)" >>"$GITHUB_ENV"
       - name: Run
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

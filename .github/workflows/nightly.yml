@@ -15,13 +15,9 @@ jobs:
       fail-fast: false
       matrix:
         debian: [12, 13]
-        part: [1, 2, 3, 4]
-    uses: ./.github/workflows/lab.yml
+    uses: ./.github/workflows/drills.yml
     with:
-      name: drills-${{ matrix.debian }}-${{ matrix.part }}
-      command: >-
-        npm run drills -- --debian ${{ matrix.debian }}
-        $(basename --suffix=.drill.ts test/lab/drills/*.drill.ts | sed -n '${{ matrix.part }}~4p')
+      debian: ${{ matrix.debian }}
 
   others:
     strategy:

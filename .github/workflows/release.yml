@@ -12,11 +12,26 @@ jobs:
   tests:
     uses: ./.github/workflows/ci.yml
 
+  drills:
+    needs: tests
+    uses: ./.github/workflows/drills.yml
+    with:
+      debian: 13
+      reuse-package: true
+
+  main-drills:
+    needs: tests
+    uses: ./.github/workflows/lab.yml
+    with:
+      name: main-drills-12
+      command: npm run drills -- --debian 12 repair power-loss returning-master promotable check
+      reuse-package: true
+
   audit:
     uses: ./.github/workflows/audit.yml
 
   assemble:
-    needs: [tests, audit]
+    needs: [tests, drills, main-drills, audit]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container: debian:12

@@ -93,7 +93,7 @@ function writeControl(stage: string, version: string): void {
 
 /**
  * Level 1 of xz makes the package a little larger, but dpkg-deb's default level takes seven times as long. All files
- * get the date of the release, so that two builds give the same package.
+ * get the date of the release, so that packing the same binary twice gives the same package.
  */
 function pack(stage: string, deb: string, epoch: number): void {
   for (const path of [...filesBelow(stage), stage]) {

@@ -15,6 +15,7 @@ import { PROJECT, readText } from '../docs/project.ts';
 interface Job {
   readonly needs?: string | readonly string[];
   readonly environment?: string;
+  readonly with?: Readonly<Record<string, unknown>>;
   readonly steps?: readonly { readonly uses?: string; readonly run?: string; readonly if?: string }[];
 }
 
@@ -63,10 +64,18 @@ describe('the workflows', () => {
     assert.doesNotMatch(readText(SIGN), /\b(npm|npx|node|with-setup)\b/);
   });
 
-  it('publish only after the tests, the audit and the signing, with an attestation', () => {
+  it('run the drills of a release with the package that is published', () => {
+    const release = jobsOf('.github/workflows/release.yml');
+    for (const job of [release.drills, release['main-drills']]) {
+      assert.equal(job?.needs, 'tests');
+      assert.equal(job?.with?.['reuse-package'], true);
+    }
+  });
+
+  it('publish only after the tests, the drills, the audit and the signing, with an attestation', () => {
     assert.deepEqual(
       [assemble?.needs, sign?.needs, publish?.needs],
-      [['tests', 'audit'], 'assemble', 'sign'],
+      [['tests', 'drills', 'main-drills', 'audit'], 'assemble', 'sign'],
     );
     assert.ok(stepsOf(publish).includes('actions/attest-build-provenance'));
   });

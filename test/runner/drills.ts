@@ -1,157 +1,186 @@
-// `npm run drills`: runs all drills, or only the named ones, on real clusters.
+// `npm run drills`: runs all drills, one part of them, or the named ones, on real clusters.
 
-import { writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { isVagrant } from '../lab/backend.ts';
 import { buildDebianRoot, DEBIAN_RELEASES } from '../lab/layer/own-root.ts';
 import { findLabObstacle } from '../lab/needs.ts';
-import { filesOf, PROJECT } from './files.ts';
-import { type Log, openLog, redirectConsole } from './log.ts';
+import { checksumOf, type DrillJournal, openJournal } from './drill-journal.ts';
 import {
-  listFailedFiles,
-  listRepeatableFiles,
-  mergeAttempts,
-  printSummary,
-  type TestResult,
-} from './results.ts';
+  divideIntoParts,
+  drillPath,
+  estimateSeconds,
+  listDrills,
+  RECORDED_TIMES_FILE,
+  recordTimes,
+  type TimedDrill,
+} from './drill-parts.ts';
+import { type FinishedDrill, hasPassed, runDrills } from './drill-run.ts';
+import { PROJECT } from './files.ts';
+import { type Log, openLog, redirectConsole } from './log.ts';
+import { printSummary } from './results.ts';
 import { runFiles } from './run-files.ts';
-
-/** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
-const HEAVY =
-  `ceph fork drbd-deaths power-cycle guest-state-history failovers backups no-needless-fencing broken-mirrors
-  watchdog repair drbd-fencing offline-member reboots gate guest-crashes drbd-suspension migrations
-  nfs drbd-two-nodes drbd-stopped
-  observe-only drbd-setup upgrades maintenance file-server shunning failure-reporting configuration-drift
-  volume-groups ipv6 unfenced uneven-nodes unprivileged-attacks no-majority drbd-planned replaced-master
-  wrong-fence-devices drbd-policy rack-switch cold-start`.split(/\s+/);
 
 const LOG_FILE = 'build/drills.log';
 const TIMES_FILE = 'build/drill-times.tsv';
+const JOURNALS_FOLDER = 'build/drill-results';
 
-const USAGE = `usage: npm run drills -- [--debian 12|13] [--only PATTERN] [NAME...]
+const USAGE = `usage: npm run drills -- [OPTION...] [--part NUMBER | NAME...]
 
-Without a name all drills run: ${drillFiles([]).map(nameOf).join(' ')}.
-Without --debian the hosts have this machine's own Debian. A file of drills is repeated once if a lab
-without real guests only ran out of time, unless DRILL_ONCE=1 is set. Each other failure is final.
-With --only, just the drills run whose sentence matches the pattern.`;
+  --debian 12|13   the release on the hosts; by default that of this machine
+  --part NUMBER    runs one of the parts below; without a part or a name, all drills run
+  --only PATTERN   runs only the drills whose title matches
+  --continue       keeps the results of the files that have already run with the same package
+  --record         saves the times of the files that have passed in ${RECORDED_TIMES_FILE}
 
-async function main(argv: readonly string[]): Promise<number> {
-  const { values, positionals } = parseArgs({
+LAB_PACKAGE names a package to test instead of building one. A file is repeated once if a lab without
+real guests only ran out of time, unless DRILL_ONCE=1 is set. Any other failure is final.
+`;
+
+/** Parses the command line, and selects the drill files. Throws if the arguments are invalid. */
+function parseRequest(argv: readonly string[]) {
+  const { values, positionals: names } = parseArgs({
     args: [...argv],
     allowPositionals: true,
-    options: { debian: { type: 'string' }, only: { type: 'string' }, help: { type: 'boolean' } },
+    options: {
+      debian: { type: 'string' },
+      part: { type: 'string' },
+      only: { type: 'string' },
+      continue: { type: 'boolean', default: false },
+      record: { type: 'boolean', default: false },
+      help: { type: 'boolean', default: false },
+    },
   });
 
-  const unknown = positionals.filter((name) => drillFiles([name]).length === 0);
-  const release = DEBIAN_RELEASES[values.debian ?? '12'];
-  if (values.help === true || unknown.length > 0 || release === undefined) {
-    if (unknown.length > 0) console.error(`no drill is called ${unknown.join(', ')}`);
-    console.error(USAGE);
-    return values.help === true ? 0 : 2;
+  const release = values.debian === undefined ? undefined : DEBIAN_RELEASES[values.debian];
+  if (values.debian !== undefined && release === undefined) {
+    throw new Error(`the lab does not support Debian ${values.debian}`);
+  }
+  if (values.record && values.only !== undefined) {
+    throw new Error('--record needs the times of whole files, so it cannot be combined with --only');
+  }
+  if (values.part !== undefined && names.length > 0) {
+    throw new Error('--part cannot be combined with names');
   }
 
-  const lack = isVagrant ? undefined : findLabObstacle();
-  if (lack !== undefined) {
-    console.error(`drills: nothing was run, because no lab can start: ${lack}`);
-    return 1;
+  const drills = values.part === undefined ? selectNamed(names) : selectPart(values.part);
+  return { ...values, release, drills };
+}
+
+type DrillRequest = ReturnType<typeof parseRequest>;
+
+function selectNamed(names: readonly string[]): readonly TimedDrill[] {
+  const all = listDrills();
+  const unknown = names.filter((name) => !all.some((drill) => drill.name === name));
+  if (unknown.length > 0) {
+    throw new Error(`no drill is called ${unknown.join(', ')}`);
   }
 
-  const log = openLog(LOG_FILE);
-  log.print(`the whole output goes to ${LOG_FILE}`);
-  redirectConsole(log);
+  return names.length === 0 ? all : all.filter(({ name }) => names.includes(name));
+}
 
-  await makePackage();
+function selectPart(number: string): readonly TimedDrill[] {
+  const parts = divideIntoParts(listDrills());
+  const part = parts[Number(number) - 1];
+  if (part === undefined) {
+    throw new Error(`there is no part ${number}, only 1 to ${parts.length}`);
+  }
+
+  return part;
+}
+
+function printHelp(): void {
+  console.log(USAGE);
+
+  for (const [index, part] of divideIntoParts(listDrills()).entries()) {
+    const minutes = Math.ceil(estimateSeconds(part) / 60);
+    console.log(`part ${index + 1}, about ${minutes} minutes: ${part.map(({ name }) => name).join(' ')}`);
+  }
+}
+
+/** Builds the package and the Debian root, passes both to the drills, and opens the journal for them. */
+async function prepareLabs({ debian, release, only }: DrillRequest, log: Log): Promise<DrillJournal> {
+  const deb = resolve(process.env.LAB_PACKAGE ?? (await makePackage()));
+  process.env.LAB_PACKAGE = deb;
   process.env.DRILL_SNAPSHOTS = '1';
-  if (values.debian !== undefined) {
-    if (isVagrant) {
-      process.env.LAB_DEBIAN = values.debian;
-    } else {
-      process.env.LAB_BASE = await buildDebianRoot(release);
-    }
+  log.print(`the package has the SHA-256 checksum ${checksumOf(readFileSync(deb))}`);
+
+  if (release !== undefined && isVagrant) {
+    process.env.LAB_DEBIAN = debian;
+  } else if (release !== undefined) {
+    process.env.LAB_BASE = await buildDebianRoot(release);
   }
 
-  const results = await runDrills(drillFiles(positionals), values.only, log);
-  return printSummary(results, log);
-}
-
-/** Runs the drill files, repeats those that only ran out of time, and returns the results that count. */
-async function runDrills(
-  files: readonly string[],
-  only: string | undefined,
-  log: Log,
-): Promise<readonly TestResult[]> {
-  const startedMs = performance.now();
-  const run = (name: string, file: string): Promise<TestResult[]> =>
-    runFiles([file], { name, concurrency: 1, listsTests: true, only }, log);
-
-  const firstResults = await runInLabs(files, (file) => run('drills', file));
-
-  // Repeats run one at a time, so that each lab has the machine to itself.
-  const repeated = process.env.DRILL_ONCE === '1' ? [] : listRepeatableFiles(firstResults);
-  if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
-  const secondResults: TestResult[] = [];
-  for (const file of repeated) {
-    secondResults.push(...(await run('again', file)));
-  }
-
-  const seconds = Math.round((performance.now() - startedMs) / 1000);
-  log.print(`\ndrills ${seconds} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`);
-
-  const results = mergeAttempts(firstResults, secondResults);
-  const unstable = repeated.filter((file) => !listFailedFiles(results).includes(file));
-  for (const file of unstable) {
-    log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
-  }
-
-  writeTimes([...firstResults, ...secondResults]);
-  return results;
-}
-
-/** Runs the files in two labs in parallel, or in one lab with Vagrant. */
-async function runInLabs(
-  files: readonly string[],
-  run: (file: string) => Promise<TestResult[]>,
-): Promise<TestResult[]> {
-  const heavy = HEAVY.flatMap((name) => files.filter((file) => nameOf(file) === name));
-  const light = files.filter((file) => !heavy.includes(file));
-
-  const results: TestResult[] = [];
-  const drainQueues = async (...queues: string[][]): Promise<void> => {
-    for (const queue of queues) {
-      for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
-        results.push(...(await run(file)));
-      }
-    }
-  };
-
-  // The second lab begins with the light files, which leaves CPU time for the heavy ones in the first.
-  const labs = [drainQueues(heavy, light)];
-  if (!isVagrant) labs.push(drainQueues(light, heavy));
-
-  await Promise.all(labs);
-  return results;
+  const platform = isVagrant ? `vagrant ${process.env.LAB_DEBIAN}` : (release ?? process.env.LAB_BASE ?? '/');
+  return openJournal(join(PROJECT, JOURNALS_FOLDER), { deb, platform, only });
 }
 
 /** Writes each drill's duration and the start-up time of its lab, in seconds and with the longest first. */
-function writeTimes(results: readonly TestResult[]): void {
-  const lines = results
+function writeTimes(finished: readonly FinishedDrill[]): void {
+  const lines = finished
+    .flatMap(({ name, results }) => results.map((result) => ({ name, ...result })))
     .toSorted((left, right) => (right.seconds ?? 0) - (left.seconds ?? 0))
-    .map(({ seconds = 0, openingSeconds = 0, outcome, file, text }) =>
-      [seconds.toFixed(0), openingSeconds, outcome, nameOf(file), text].join('\t'),
+    .map(({ seconds = 0, openingSeconds = 0, outcome, name, text }) =>
+      [seconds.toFixed(0), openingSeconds, outcome, name, text].join('\t'),
     );
   writeFileSync(join(PROJECT, TIMES_FILE), `${lines.join('\n')}\n`);
 }
 
-/** Returns the files of the named drills, or of all drills if `names` is empty. */
-function drillFiles(names: readonly string[]): readonly string[] {
-  const files = filesOf('test/lab/drills/*.drill.ts');
-  return names.length === 0 ? files : files.filter((file) => names.includes(nameOf(file)));
+/** Runs the requested drills, and returns the exit code. */
+async function runRequest(request: DrillRequest): Promise<number> {
+  const log = openLog(LOG_FILE, { appends: request.continue });
+  log.print(`the whole output goes to ${LOG_FILE}`);
+  redirectConsole(log);
+
+  const journal = await prepareLabs(request, log);
+  const fileOptions = { name: 'drills', concurrency: 1, listsTests: true, only: request.only };
+
+  const startedMs = performance.now();
+  const finished = await runDrills(request.drills, {
+    journal,
+    labs: isVagrant ? [0] : [0, 1],
+    continues: request.continue,
+    repeatsTimeouts: process.env.DRILL_ONCE !== '1',
+    pathOf: (name) => join(PROJECT, drillPath(name)),
+    runFile: (name) => runFiles([drillPath(name)], fileOptions, log),
+    print: log.print,
+  });
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
+
+  writeTimes(finished);
+  if (request.record) {
+    recordTimes(finished.filter(hasPassed));
+  }
+
+  const results = finished.flatMap((drill) => drill.results);
+  log.print(`\ndrills ${seconds} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`);
+  return printSummary(results, log);
 }
 
-function nameOf(file: string): string {
-  return basename(file, '.drill.ts');
+async function main(argv: readonly string[]): Promise<number> {
+  let request: DrillRequest;
+  try {
+    request = parseRequest(argv);
+  } catch (error) {
+    console.error(`drills: ${error instanceof Error ? error.message : String(error)}`);
+    console.error('Nothing was run. `npm run drills -- --help` lists the options and the drills.');
+    return 2;
+  }
+
+  if (request.help) {
+    printHelp();
+    return 0;
+  }
+
+  const obstacle = isVagrant ? undefined : findLabObstacle();
+  if (obstacle !== undefined) {
+    console.error(`drills: nothing was run, because no lab can start: ${obstacle}`);
+    return 1;
+  }
+
+  return await runRequest(request);
 }
 
 process.exitCode = await main(process.argv.slice(2));

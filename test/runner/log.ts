@@ -18,14 +18,14 @@ export interface Log {
 }
 
 /**
- * Creates or truncates a log file. Writes are unbuffered, so a killed run loses nothing.
+ * Opens a log file, and truncates it unless `appends` is set. Writes are unbuffered, so a killed run loses nothing.
  *
  * @param path The file's path, relative to the project.
  */
-export function openLog(path: string): Log {
+export function openLog(path: string, { appends = false } = {}): Log {
   const absolute = resolve(PROJECT, path);
   mkdirSync(dirname(absolute), { recursive: true });
-  const descriptor = openSync(absolute, 'w');
+  const descriptor = openSync(absolute, appends ? 'a' : 'w');
 
   let isLineOpen = false;
   return {

@@ -1,4 +1,4 @@
-// The results of tests: how a repeat changes them, and the summary at the end of a run.
+// The results of tests: which failures may be repeated, and the summary at the end of a run.
 
 import type { Log } from './log.ts';
 
@@ -36,15 +36,6 @@ export function listFailedFiles(results: readonly TestResult[]): readonly string
 export function listRepeatableFiles(results: readonly TestResult[]): readonly string[] {
   const final = listFailedFiles(results.filter(({ isSlowLab }) => isSlowLab !== true));
   return listFailedFiles(results).filter((file) => !final.includes(file));
-}
-
-/** Merges two attempts. The second attempt at a file replaces all results of the first, even passed ones. */
-export function mergeAttempts(
-  first: readonly TestResult[],
-  second: readonly TestResult[],
-): readonly TestResult[] {
-  const repeated = new Set(second.map(({ file }) => file));
-  return [...first.filter(({ file }) => !repeated.has(file)), ...second];
 }
 
 /** Prints the failed and skipped tests and the totals, and returns the exit code. In CI, a skip fails. */
