@@ -15,7 +15,7 @@ import type {
   RepairPolicy,
 } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
-import { getStorageKind } from './diagnose.ts';
+import { adviseWaitForOfflineJob, getStorageKind } from './diagnose.ts';
 import { adviseOnDiskLock } from './disk-locks.ts';
 import { formatRemoveTagsCommand } from './policy.ts';
 
@@ -90,8 +90,9 @@ function adviseAgainstReinstall({ policy, subject }: InstanceRepairPlan): Remedy
 
 function adviseOnUnreachableData(instance: RepairInstance, nodes: RepairNodes): Remedy {
   const { primary, secondary = primary, observed } = instance;
-  if (nodes.get(primary)?.state === 'offline-running') {
-    return advise('Run', `gnt-ha readmit --bring-back ${primary}`);
+  const node = nodes.get(primary);
+  if (node?.state === 'offline-running') {
+    return [...adviseWaitForOfflineJob(node), ...advise('Run', `gnt-ha readmit --bring-back ${primary}`)];
   }
 
   const badCopy = findUnusableDrbdCopy(observed, secondary);
@@ -101,7 +102,7 @@ function adviseOnUnreachableData(instance: RepairInstance, nodes: RepairNodes): 
     ? `the copy on ${secondary} may be usable: see ${DOCS_DIR}/how-to/drbd.md`
     : 'restore a backup.';
   return [
-    ...adviseReturnOfNode(nodes.get(primary) ?? { name: primary }),
+    ...adviseReturnOfNode(node ?? { name: primary }),
     ...advise(`If ${primary} is lost for good, ${lastResort}`),
   ];
 }

@@ -2,7 +2,7 @@
 
 import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { adviseReturnOfNode } from '../../problems/remedies.ts';
-import { advise } from '../../problems/remedy.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import { isInstanceDisplacedByFailure } from '../../state/former-node-tags.ts';
 import { findEvacuationMode, findIncidentRequiringFencing } from '../../state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../../state/maintenance-tags.ts';
@@ -352,7 +352,7 @@ function describeNodes(instance: RepairInstance, { primary, secondary }: Instanc
   for (const [role, node] of Object.entries({ primary, secondary })) {
     if (node === undefined || node.state === 'online') continue;
 
-    const state = node.isFenced ? 'fenced, but not marked offline yet' : STATE_TEXTS[node.state];
+    const state = describeRepairNodeState(node);
     if (getStorageKind(instance) === 'local') {
       clauses.push(`its only disks are on ${node.name}, which is ${state}`);
     } else {
@@ -360,6 +360,19 @@ function describeNodes(instance: RepairInstance, { primary, secondary }: Instanc
     }
   }
   return clauses.join(', and ');
+}
+
+function describeRepairNodeState({ state, isFenced, offlineBy }: RepairNode): string {
+  if (isFenced) return 'fenced, but not marked offline yet';
+
+  const isUpDuringOfflineJob = state === 'offline-running' && offlineBy !== undefined;
+  return isUpDuringOfflineJob ? `up, but job ${offlineBy} is marking it offline` : STATE_TEXTS[state];
+}
+
+/** Advises waiting for the node's offline job, if it has one. Until that job ends, there is nothing to readmit. */
+export function adviseWaitForOfflineJob({ offlineBy }: RepairNode): Remedy {
+  if (offlineBy === undefined) return [];
+  return advise(`Wait for job ${offlineBy} to end. To see it, run`, `gnt-job info ${offlineBy}`);
 }
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): InstanceDiagnosis {
@@ -388,11 +401,13 @@ function blockByNodes(
   }
 
   const blockingState = rule === 'node-running' ? 'offline-running' : 'unknown';
-  const { name, isFenced } = primary.state === blockingState ? primary : secondary;
+  const node = primary.state === blockingState ? primary : secondary;
+  const { name, isFenced } = node;
   if (isFenced) return toBlockedDiagnosis(rule, fault, advise('If this lasts, run', `gnt-ha why ${name}`));
 
   if (rule === 'node-running') {
     return toBlockedDiagnosis(rule, fault, [
+      ...adviseWaitForOfflineJob(node),
       ...advise(`If ${name} is healthy, run`, `gnt-ha readmit --bring-back ${name}`),
       ...advise('Otherwise run', `gnt-ha fence ${name}`),
     ]);

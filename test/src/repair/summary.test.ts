@@ -23,6 +23,7 @@ import {
   P,
   passOf,
   STATES,
+  withNode,
   withObserved,
 } from './small-cluster.ts';
 
@@ -58,6 +59,17 @@ function reasonsOf(pass: RepairPassReport, failures: readonly FailedJobSubmissio
     NOW_MS,
   ).reasons.map(formatProblem);
 }
+
+it('a node that is back while its offline job runs is not called offline, and its readmission has to wait', () => {
+  for (const template of ['sharedfile', 'plain'] as const) {
+    const cluster = clusterOf([instance('web1', { template })], POLICY);
+    const facts = withNode(cluster, 'h1.lab.test', { state: 'offline-running', offlineBy: 51 });
+    const [reason = ''] = reasonsOf(passOf(facts));
+
+    assert.match(reason, /^GNH402 .* is up, but job 51 is marking it offline/);
+    assert.match(reason, /Wait for job 51 to end.*gnt-job info 51.*gnt-ha readmit/s);
+  }
+});
 
 describe('the reasons of a pass contain', () => {
   const cases: readonly (readonly [string, string, RepairPassReport])[] = [
