@@ -139,7 +139,12 @@ function buildPlainOpcodes(
   }
 }
 
-/** Whether the last start has failed because its node gave up waiting for shared storage, as `rbd map` does. */
+/**
+ * Whether the last start has failed because its node gave up waiting for shared storage, as `rbd map` does.
+ *
+ * A `HangPredictor` cannot replace this test. It postpones the jobs of other instances too, so it forgets a
+ * timeout after five minutes, and this instance's retry may come later than that.
+ */
 function hasStorageTimedOut(instance: RepairInstance): boolean {
   return getStorageKind(instance) === 'shared' && isStorageTimeoutError(instance.failedStart?.error ?? '');
 }

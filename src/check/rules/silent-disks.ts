@@ -33,7 +33,12 @@ export function listSilentDiskProblems({ repairs, readiness, needs }: MasterOnly
   return [{ code: Reason.instanceStateUnknown, topic: 'silent-disks', instances, text, remedy }];
 }
 
-/** Whether a node's probe of a disk has timed out. A probe that has crashed says nothing about the disk. */
+/**
+ * Whether a node's probe of a disk has timed out. A probe that has crashed says nothing about the disk.
+ *
+ * Only `sharedfile` and `rbd` disks are probed. The path of an `ext` or `blockdev` device answers even while
+ * its storage hangs, and Ganeti mounts a `gluster` volume only on demand.
+ */
 export function isDiskSilent(disk: SharedDisk, storage: Omit<NodeStorage, 'node'>): boolean {
   if (disk.kind === 'file') return isPathSilent(storage, disk.path);
 

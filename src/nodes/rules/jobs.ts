@@ -85,6 +85,11 @@ export function listSubmittedMarkOfflineJobs(
 /**
  * The delay before retrying a failed job to mark a node offline. It doubles with each further failure, up to
  * `MAX_RETRY_MS`.
+ *
+ * The delay also applies while guests are down. The cause, such as a hook that refuses, may last, and each
+ * attempt brings a failover job for every guest of the node. One node pass notices the failure and a later one
+ * submits the job, so the first retry comes after about a minute.
+ * Scenario: `a-running-offline-job-that-fails-costs-no-failover-attempt`.
  */
 const FIRST_RETRY_MS = 30_000;
 
