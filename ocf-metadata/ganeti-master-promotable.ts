@@ -2,6 +2,7 @@
 
 import type { AgentDescription } from '../src/ocf/metadata.ts';
 import { ganetiMaster, MASTER_MODES } from './ganeti-master.ts';
+import { VALIDATE_ALL_TEXT } from './parameters.ts';
 
 /** A node that is no candidate is unpromoted here, which is no error whatever one thinks of it. */
 const NOT_HERE = ['non_candidate'];
@@ -19,6 +20,7 @@ export const ganetiMasterPromotable: AgentDescription = {
     'The monitor action reports whether this node is promoted, unpromoted or neither. If it cannot tell, it reports an error with a reason. It also updates the promotion score.',
     'If an administrator runs gnt-cluster master-failover, the scores change, and Pacemaker follows.',
     ...MASTER_MODES,
+    VALIDATE_ALL_TEXT,
   ],
   parameters: ganetiMaster.parameters.filter(({ name }) => !NOT_HERE.includes(name)),
   actions: [

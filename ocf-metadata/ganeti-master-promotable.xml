@@ -21,7 +21,7 @@ The settings are Ganeti cluster tags, which gnt-ha setup writes from its configu
 
 In partial mode (the default), monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node moves the role if that fault lasts.
 
-In full mode, monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained. If an essential component does not work, monitor fails. Other problems are reported as degraded, with a reason.
+In full mode, monitor also fails if luxid or wconfd does not answer, or if the master IP address has disappeared. Pacemaker then restarts the resource, which restores them. A failed rapi and a drained job queue are only reported as degraded.
 
 The validate-all action checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.
 </longdesc>

@@ -1,13 +1,13 @@
 // Describes the master agent for Pacemaker and for its man page.
 
 import type { AgentDescription } from '../src/ocf/metadata.ts';
-import { DEBUG_PARAMETER, describeModes } from './parameters.ts';
+import { DEBUG_PARAMETER, describeModes, VALIDATE_ALL_TEXT } from './parameters.ts';
 
 /** Both forms of the master role check the same. */
 export const MASTER_MODES = describeModes('master', {
   partial:
     'monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node moves the role if that fault lasts.',
-  full: 'monitor also checks that luxid, wconfd and rapi answer. It checks that this node has the master IP address, and that the job queue is not drained.',
+  full: 'monitor also fails if luxid or wconfd does not answer, or if the master IP address has disappeared. Pacemaker then restarts the resource, which restores them. A failed rapi and a drained job queue are only reported as degraded.',
 });
 
 /** `ocf:ganeti:ganeti-master`. */
@@ -22,6 +22,7 @@ export const ganetiMaster: AgentDescription = {
     'The agent sets two node attributes for location rules. ganeti-master-candidate is true on master candidates and false elsewhere. ganeti-master-moved is true on the node to which an administrator moved the role with gnt-cluster master-failover, so that Pacemaker can follow the move.',
     'After a failover, fenced nodes are marked offline in Ganeti.',
     ...MASTER_MODES,
+    VALIDATE_ALL_TEXT,
   ],
   parameters: [
     {

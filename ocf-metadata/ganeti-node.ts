@@ -1,7 +1,12 @@
 // Describes the node agent for Pacemaker and for its man page.
 
 import type { AgentDescription } from '../src/ocf/metadata.ts';
-import { DEBUG_PARAMETER, describeModes } from './parameters.ts';
+import { DEBUG_PARAMETER, describeModes, VALIDATE_ALL_TEXT } from './parameters.ts';
+
+export const NODE_MODES = describeModes('node', {
+  partial: 'the resource runs as long as the node is up. A failed daemon does not stop it.',
+  full: 'monitor fails if noded or, on a master candidate, confd does not answer. Pacemaker then restarts the resource, which restarts that daemon. Problems with mond, metad or kvmd, an outdated configuration in confd and a full disk are reported as degraded.',
+});
 
 /** `ocf:ganeti:ganeti-node`. */
 export const ganetiNode: AgentDescription = {
@@ -13,10 +18,8 @@ export const ganetiNode: AgentDescription = {
     'The start and stop actions do not start or stop the Ganeti daemons. The only exception is full mode, in which start restarts noded or confd if it does not answer.',
     'The monitor action reports the resource as degraded, with a reason, if the clone lacks notify=true, if fencing is required but disabled, or if this node is offline in Ganeti.',
     'With the cluster tag ocf:node-offline:use-poweroff, Ganeti also powers off each node that is marked offline. If this fails, the node is still marked offline. With ocf:node-offline:use-powercycle, a lost node that still answers and cannot be fenced is rebooted through its noded.',
-    ...describeModes('node', {
-      partial: 'the resource runs as long as the node is up. A failed daemon does not stop it.',
-      full: 'monitor also checks that noded answers and, on master candidates, that confd does. Problems with mond, metad or kvmd, an outdated configuration in confd and a full disk are reported as degraded.',
-    }),
+    ...NODE_MODES,
+    VALIDATE_ALL_TEXT,
   ],
   parameters: [DEBUG_PARAMETER],
   actions: [

@@ -17,7 +17,7 @@ The settings are Ganeti cluster tags, which gnt-ha setup writes from its configu
 
 In partial mode (the default), the resource runs as long as the node is up. A failed daemon does not stop it.
 
-In full mode, monitor also checks that noded answers and, on master candidates, that confd does. Problems with mond, metad or kvmd, an outdated configuration in confd and a full disk are reported as degraded. If an essential component does not work, monitor fails. Other problems are reported as degraded, with a reason.
+In full mode, monitor fails if noded or, on a master candidate, confd does not answer. Pacemaker then restarts the resource, which restarts that daemon. Problems with mond, metad or kvmd, an outdated configuration in confd and a full disk are reported as degraded.
 
 The validate-all action checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.
 </longdesc>

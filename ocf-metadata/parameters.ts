@@ -1,4 +1,4 @@
-// Describes what all agents share: their modes, and one parameter.
+// Describes what all agents share: their modes, one action and one parameter.
 
 import type { ParameterDescription } from '../src/ocf/metadata.ts';
 
@@ -7,10 +7,12 @@ export function describeModes(role: 'master' | 'node', checks: { partial: string
   return [
     `The settings are Ganeti cluster tags, which gnt-ha setup writes from its configuration file. The key agents.${role}-mode (the tag ocf:ganeti-${role}:mode:full) selects what the monitor action checks.`,
     `In partial mode (the default), ${checks.partial}`,
-    `In full mode, ${checks.full} If an essential component does not work, monitor fails. Other problems are reported as degraded, with a reason.`,
-    'The validate-all action checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.',
+    `In full mode, ${checks.full}`,
   ];
 }
+
+export const VALIDATE_ALL_TEXT =
+  'The validate-all action checks the parameters; with OCF_CHECK_LEVEL=10 it also checks this machine.';
 
 /** Every agent has this parameter, because the schema of OCF 1.1 requires at least one. */
 export const DEBUG_PARAMETER: ParameterDescription = {

@@ -11,6 +11,7 @@ import { checksPage } from './reference/checks.ts';
 import { commandsPage } from './reference/commands.ts';
 import { filesPage } from './reference/files.ts';
 import { interfacesPage } from './reference/ganeti-interfaces.ts';
+import { httpPage } from './reference/http.ts';
 import { metricsPage } from './reference/metrics.ts';
 import { permissionsPage } from './reference/permissions.ts';
 import { reasonCodesPage } from './reference/reason-codes.ts';
@@ -30,6 +31,7 @@ const REFERENCE_PAGES = {
   commands: commandsPage,
   files: filesPage,
   'ganeti-interfaces': interfacesPage,
+  http: httpPage,
   metrics: metricsPage,
   permissions: permissionsPage,
   'reason-codes': reasonCodesPage,

@@ -67,14 +67,14 @@ describe('the documentation', () => {
     );
   });
 
-  it('has at most 26 pages and 32,000 words for administrators, without the generated reference', () => {
+  it('has at most 27 pages and 32,000 words for administrators, without the generated reference', () => {
     const written = [
       'docs/README.md',
       ...PAGES.filter((page) => !/^docs\/(reference|internals)\//.test(page)),
       ...WRITTEN_REFERENCE,
     ];
     const words = written.flatMap((page) => readText(page).trim().split(/\s+/)).length;
-    assert.ok(written.length <= 26, `${written.length} pages`);
+    assert.ok(written.length <= 27, `${written.length} pages`);
     assert.ok(words <= 32_000, `${words} words`);
   });
 

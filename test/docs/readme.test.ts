@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { commandsOf, snippetText, withoutFencing } from '../lab/snippet.ts';
 import { readText } from './project.ts';
 
 const README = readText('README.md');
@@ -22,6 +23,11 @@ it('the README names only npm scripts that exist, and the right package file', (
     [],
   );
   assert.ok(README.includes(`./build/ganeti-ha_${version}_amd64.deb`));
+});
+
+it('the pcs example in the README is the one that the lab runs', () => {
+  const shown = commandsOf(README).filter((line) => line.startsWith('pcs '));
+  assert.deepEqual(shown, withoutFencing(commandsOf(snippetText('pcs'))));
 });
 
 /** Returns the figures in the row of the benchmarks page that has this title. */

@@ -2,8 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { Env } from '../../src/env/env.ts';
 import * as paths from '../../src/env/paths.ts';
 import { OOB_NFT_TABLE } from '../../src/fencing/oob-program.ts';
+import { handleHttpRequest, serveReasonCodesPage } from '../../src/monitoring/http.ts';
+import { HTTP_PATHS } from '../../src/monitoring/http-paths.ts';
 import { FENCED_NODES_NFT_TABLE } from '../../src/nodes/firewall.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
 import { filesOf } from '../runner/files.ts';
@@ -12,6 +15,8 @@ import { CLUSTER_SCHEMA, parseCluster } from '../simulator/scenario/cluster.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
 import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { VERBS } from '../simulator/scenario/verbs.ts';
+import { viewOf } from '../src/monitoring/views.ts';
+import { NOW_MS } from '../src/repair/small-cluster.ts';
 import { readText } from './project.ts';
 
 const REFERENCE = readText('docs/reference/agents.md');
@@ -34,7 +39,72 @@ describe('docs/reference/agents.md', () => {
   });
 });
 
+describe('docs/reference/http.md', () => {
+  const page = readText('docs/reference/http.md');
+
+  it('lists exactly the paths that the daemon serves, with the content type of each answer', () => {
+    assert.deepEqual(firstColumn(page, 'Paths').toSorted(), HTTP_PATHS.toSorted());
+
+    const noFiles = { read: (_path: string) => ({ kind: 'missing' }) } as Env['files'];
+    for (const path of HTTP_PATHS) {
+      const { type } =
+        path === '/why' ? serveReasonCodesPage(noFiles) : handleHttpRequest(path, viewOf(), NOW_MS);
+      assert.ok(page.includes(`| \`${path}\` | ${type.split(';')[0]} |`), path);
+    }
+  });
+
+  it('lists exactly the fields of an incident', () => {
+    const [incident] = JSON.parse(handleHttpRequest('/1/status', viewOf(), NOW_MS).body);
+    assert.deepEqual(firstColumn(page, 'Incidents'), Object.keys(incident));
+  });
+
+  it('lists exactly the error statuses in the source', () => {
+    const source = filesOf('src/{env,monitoring}/http*.ts', 'agents/ganeti-maintd.ts').map(readText).join('');
+    const statuses = source.match(/(?<=status: |encodeText\()[45]\d\d/g);
+    assert.deepEqual(new Set(firstColumn(page, 'Errors')), new Set(statuses));
+  });
+});
+
+it('docs/reference/metrics.md names each label that the daemon serves', () => {
+  const rows = readText('docs/reference/metrics.md').split('\n');
+  const samples = [...handleHttpRequest('/metrics', viewOf(), NOW_MS).body.matchAll(/^(\w+)\{(.*)\}/gm)];
+  assert.ok(samples.length > 0);
+
+  for (const [, name, labels = ''] of samples) {
+    const row = rows.find((line) => line.startsWith(`| \`${name}\` |`));
+    for (const [label] of labels.matchAll(/\w+(?==")/g)) {
+      assert.ok(row?.includes(`\`${label}\``), `${name}: ${label}`);
+    }
+  }
+});
+
+it('the simulation file in the README and in the guide is the one that a scenario tries', () => {
+  const { source } = readScenarioFile(
+    findScenario('a-failed-monitor-of-the-node-agent-restarts-only-that-resource'),
+  );
+  const [, name] = /simulate h3 (\S+)/.exec(source) ?? assert.fail();
+  for (const page of ['README.md', 'docs/how-to/agents.md']) {
+    assert.ok(readText(page).includes(`\ntouch ${paths.SIMULATED_FAULTS_DIR}/${name}\n`), page);
+  }
+});
+
+/** The paths in /etc that the code names, but never changes. */
+const ONLY_READ =
+  /^\/etc\/(ceph|fstab|ganeti\/scripts|init\.d|ld\.so|modules|nsswitch|services|systemd\/system)/;
+
 describe('docs/reference/files.md', () => {
+  it('names each path in /etc that the code or the package changes, or its directory', () => {
+    const listed = readText('docs/reference/files.md').match(/(?<=`)\/etc\/[^`]+/g) ?? [];
+    const source = filesOf('src/**/*.ts', 'packaging/deb/contents.ts').map(readText).join('');
+    const used = [...source.matchAll(/\betc\/[\w./-]*\w/g)].map(([path]) => `/${path}`);
+
+    const isListed = (path: string): boolean => listed.some((known) => `${path}/`.startsWith(`${known}/`));
+    assert.deepEqual(
+      used.filter((path) => !isListed(path) && !ONLY_READ.test(path)),
+      [],
+    );
+  });
+
   it('names every file of ganeti-ha and its nftables table', () => {
     const page = readText('docs/reference/files.md');
     const isGanetis = (path: string) =>

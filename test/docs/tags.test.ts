@@ -6,6 +6,7 @@ import { TAG_GROUPS } from '../../packaging/docs/tags/page.ts';
 import { readBalanceSettings } from '../../src/balancing/rules.ts';
 import { resolveNodePassSettings } from '../../src/cluster/rules/pass-settings.ts';
 import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';
+import { SETTINGS as SETTING_DEFINITIONS } from '../../src/cluster/rules/settings.ts';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
 import { listTagWarnings } from '../../src/repair/rules/policy.ts';
 import { AUTOREPAIR_PREFIX, parseRepairTag, REPAIR_OUTCOMES } from '../../src/repair/tags.ts';
@@ -21,9 +22,17 @@ const VALUES: Readonly<Record<string, string>> = {
   accept: 'dns',
 };
 
+/** Replaces the placeholder at the end of a setting's tag with a valid value. */
+function fillPlaceholder(name: string): string {
+  const setting = Object.values(SETTING_DEFINITIONS).find(({ tag }) => name === `${tag}NUMBER`);
+  if (setting?.type === 'number') return `${setting.tag}${setting.max}`;
+
+  return name.replace(/(\w+):VALUE$/, (_, word: string) => `${word}:${VALUES[word]}`);
+}
+
 const TAGS = TAG_GROUPS.flatMap(({ tags }) => tags).map((tag) => ({
   ...tag,
-  name: tag.name.replace(/(\w+):VALUE$/, (_, word: string) => `${word}:${VALUES[word]}`),
+  name: fillPlaceholder(tag.name),
 }));
 const SETTINGS = TAGS.filter(({ setBy }) => setBy === 'you' || setBy === 'setup, or you');
 
@@ -85,6 +94,10 @@ describe('the table of all tags', () => {
       TAGS.map(({ name }) => name).filter((name) => !tagsOfCode.some((tag) => isFormOf(name, tag))),
       [],
     );
+  });
+
+  it('suggests no number for a setting', () => {
+    assert.doesNotMatch(readText('docs/reference/tags.md'), /`ocf:\S+:[\d.]+`/);
   });
 
   it('has only examples that the agents and the balancing accept', () => {

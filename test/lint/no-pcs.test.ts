@@ -67,10 +67,16 @@ const DAILY = `tutorials/try-the-lab how-to/install how-to/recover how-to/repair
   explanation/architecture explanation/failures reference/checks reference/commands
   reference/ganeti-interfaces`.split(/\s+/);
 
-it('no page of a reason, no page for daily work, and not the README names one', () => {
-  const pages = ['README.md', 'docs/reference/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
+it('no page of a reason and no page for daily work names one', () => {
+  const pages = ['docs/reference/reasons/*.md', ...DAILY.map((page) => `docs/${page}.md`)];
   assert.deepEqual(
     findLines((line) => MENTION.test(line.replace(LINK_TO_MANUAL_SETUP, '')), ...pages),
     [],
   );
+});
+
+it('the README names one only in its section on the agents', () => {
+  const sections = readText('README.md').split('\n## ');
+  const titles = sections.filter((section) => MENTION.test(section)).map((section) => section.split('\n')[0]);
+  assert.deepEqual(titles, ['The two OCF agents']);
 });

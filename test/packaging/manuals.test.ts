@@ -3,12 +3,16 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { describe, it, test } from 'node:test';
+import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { bashCompletion } from '../../packaging/completion/bash.ts';
+import { agentPage } from '../../packaging/docs/man/agent-page.ts';
 import { gntHaPage } from '../../packaging/docs/man/gnt-ha-page.ts';
 import { maintdPage } from '../../packaging/docs/man/maintd-page.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
+import { readSetting } from '../../src/cluster/rules/setting-tags.ts';
 import { createMaintdCommand } from '../../src/daemon/options.ts';
+import { SIMULATED_FAULT_NAMES } from '../../src/ocf/simulation.ts';
 
 const PAGE = gntHaPage({ version: '0.2.0', date: '2026-11-21' });
 
@@ -45,6 +49,23 @@ test('the man page of ganeti-maintd has all its options', () => {
   assert.ok(options.length > 0);
   for (const { flags } of options) assert.ok(section.includes(`.B ${flags.replaceAll('-', '\\-')}\n`), flags);
 });
+
+for (const agent of AGENTS) {
+  test(`the man page of ${agent.name} explains its modes and each simulated condition, and lists no codes`, () => {
+    const page = agentPage(agent, { version: '0.2.0', date: '2026-11-21' }).replaceAll('\\-', '-');
+    const modes = page.split('.SH ').find((section) => section.startsWith('PARTIAL AND FULL MODE')) ?? '';
+    assert.match(modes, /In partial mode.*In full mode/s);
+
+    const tags = modes.match(/(?<=add-tags )\S+/g) ?? [];
+    assert.equal(
+      readSetting(tags, agent.name === 'ganeti-node' ? 'agents.node-mode' : 'agents.master-mode'),
+      'full',
+    );
+
+    for (const condition of SIMULATED_FAULT_NAMES) assert.ok(page.includes(`.B ${condition}\n`), condition);
+    assert.doesNotMatch(page, /^\.B GNH/m);
+  });
+}
 
 /** Returns what bash offers for the last word. `lists` has the contents of Ganeti's ssconf files. */
 function offered(words: readonly string[], lists: Readonly<Record<string, string>> = {}): readonly string[] {

@@ -2,10 +2,17 @@
 
 import { dirname } from 'node:path';
 import { AGENTS } from '../../../ocf-metadata/agents.ts';
-import { EVENT_LOG_FILE, NODE_RESOURCE_STARTED_FILE, SIMULATED_FAULTS_DIR } from '../../../src/env/paths.ts';
+import { MASTER_MODES } from '../../../ocf-metadata/ganeti-master.ts';
+import { NODE_MODES } from '../../../ocf-metadata/ganeti-node.ts';
+import {
+  DOCS_DIR,
+  EVENT_LOG_FILE,
+  NODE_RESOURCE_STARTED_FILE,
+  SIMULATED_FAULTS_DIR,
+} from '../../../src/env/paths.ts';
 import type { ActionDescription, AgentDescription, ParameterDescription } from '../../../src/ocf/metadata.ts';
-import { SIMULATED_FAULT_NAMES } from '../../../src/ocf/simulation.ts';
-import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
+import { SIMULATIONS } from '../reference/agents.ts';
+import { withoutMarkup } from '../reference/markdown.ts';
 import { entry, heading, page, paragraph, paragraphs, title, verbatim } from './roff.ts';
 
 export interface Edition {
@@ -26,8 +33,8 @@ export function agentPage(agent: AgentDescription, { version, date }: Edition): 
     `${name.replaceAll('-', '\\-')} \\- ${agent.shortdesc}\n`,
     heading('SYNOPSIS'),
     paragraph(`${agent.name} {${[...new Set(agent.actions.map((action) => action.name))].join('|')}|usage}`),
-    heading('DESCRIPTION'),
-    paragraphs(agent.longdesc),
+    ...descriptionAndModes(agent),
+    ...simulationFiles(agent),
     heading('SUPPORTED PARAMETERS'),
     ...agent.parameters.map(parameter),
     heading('SUPPORTED ACTIONS'),
@@ -39,20 +46,16 @@ export function agentPage(agent: AgentDescription, { version, date }: Edition): 
     verbatim(agent.examples.pcs),
     heading('EXIT REASONS'),
     paragraph(
-      'gnt-ha status and Pacemaker show one line for a failure or a degraded state. The line begins with one of these codes.',
+      'gnt-ha status and Pacemaker show one line for a failure or a degraded state. The line contains a reason code. To read what a code means and what to do, run for example:',
     ),
-    ...reasonsOf(agent.name).map(([code, words]) => entry(code, [`${words}.`])),
-    heading('SIMULATION'),
-    paragraph(
-      `A file in ${SIMULATED_FAULTS_DIR} simulates a fault, so that you can see how the cluster reacts. The name of the file is one of the conditions below. Prefix the name with "${agent.name}." to affect only this agent. The file must be owned by root and writable only by root. The simulation ends ten minutes after the file was created, unless the file contains a line such as "for 30m" or "until 2026-01-31T12:00:00Z". Every simulated result says SIMULATED in its reason. The death of a node cannot be simulated.`,
-    ),
-    paragraph(`${SIMULATED_FAULT_NAMES.join(', ')}`),
+    verbatim('gnt-ha why GNH009'),
     heading('FILES'),
     entry(EVENT_LOG_FILE, [
       'The event log, with one JSON object per line. It records observations, decisions and actions, and the reasons for not acting.',
     ]),
     entry(dirname(NODE_RESOURCE_STARTED_FILE), ['The runtime state of the resources on this node.']),
     entry(SIMULATED_FAULTS_DIR, ['Simulation files.']),
+    entry(DOCS_DIR, ['The manual. See how-to/agents.md and reference/reason-codes.md there.']),
     heading('SEE ALSO'),
     paragraph(
       [
@@ -79,16 +82,36 @@ function action({ name, timeoutSeconds, intervalSeconds, role, depth }: ActionDe
   return entry(name, [`${facts.join(', ')}.`]);
 }
 
-/**
- * Returns the codes that this agent can report. GNH1xx belongs to the master agents, GNH2xx to ganeti-node, and
- * GNH35x to the promotable agent. All agents share the others.
- */
-function reasonsOf(agent: string): [string, string][] {
-  const foreign = agent === 'ganeti-node' ? 'GNH1' : 'GNH2';
-  const switchover = agent === 'ganeti-master-promotable' ? undefined : 'GNH35';
-  return Object.entries(REASON_CODE_DEFINITIONS)
-    .map(([code, { title }]): [string, string] => [code, title])
-    .filter(
-      ([code]) => !code.startsWith(foreign) && (switchover === undefined || !code.startsWith(switchover)),
-    );
+/** Returns the agent's description, with the paragraphs on its modes in a section of their own. */
+function descriptionAndModes({ name, longdesc }: AgentDescription): readonly string[] {
+  const isNodeAgent = name === 'ganeti-node';
+  const modes = isNodeAgent ? NODE_MODES : MASTER_MODES;
+
+  return [
+    heading('DESCRIPTION'),
+    paragraphs(longdesc.filter((text) => !modes.includes(text))),
+    heading('PARTIAL AND FULL MODE'),
+    paragraphs(modes),
+    paragraph('To select full mode without gnt-ha setup, run on the Ganeti master:'),
+    verbatim(`gnt-cluster add-tags ocf:ganeti-${isNodeAgent ? 'node' : 'master'}:mode:full`),
+    paragraph(
+      'Remove the tag to return to partial mode. In full mode, run gnt-ha pause before you stop a daemon on purpose. Full mode has no effect in observe mode.',
+    ),
+  ];
+}
+
+function simulationFiles({ name }: AgentDescription): readonly string[] {
+  return [
+    heading('SIMULATION FILES'),
+    paragraph(
+      'A simulation file fakes a fault on one node, so that you can see how the cluster reacts. For example:',
+    ),
+    verbatim(`touch ${SIMULATED_FAULTS_DIR}/${name}.monitor-fails`),
+    paragraphs([
+      'The file must be owned by root and writable only by root. The resulting messages say SIMULATED, but the reaction of Pacemaker is real. The death of a node cannot be simulated.',
+      'The simulation ends when you remove the file, or ten minutes after the file was last modified. For a different duration of up to one day, write a line such as "for 30m" or "until 2026-01-31T12:00:00Z" into the file.',
+      `The name of the file is one of these conditions. Without the prefix "${name}.", it applies to all agents on the node.`,
+    ]),
+    ...Object.entries(SIMULATIONS).map(([condition, effect]) => entry(condition, [withoutMarkup(effect)])),
+  ];
 }

@@ -4,6 +4,8 @@ import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../../src/daemon/daemon.ts';
 import { createMaintdCommand } from '../../../src/daemon/options.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG_FILE } from '../../../src/env/paths.ts';
 import { MAINTD_REASON_TRAIL_TEXT } from '../../../src/ganeti/job-preconditions.ts';
+import { HTTP_ROUTES, INCIDENT_FIELDS } from '../reference/http.ts';
+import { withoutMarkup } from '../reference/markdown.ts';
 import type { Edition } from './agent-page.ts';
 import { optionEntry } from './gnt-ha-page.ts';
 import { entry, heading, page, paragraph, title, verbatim } from './roff.ts';
@@ -43,16 +45,12 @@ export function maintdPage({ version, date }: Edition): string {
     entry('--version', ['Prints the version of ganeti-ha.']),
     entry('--help', ['Prints the options.']),
     heading('HTTP'),
-    paragraph('The daemon answers GET requests. All paths except the last three return JSON.'),
-    entry('/', ['The protocol versions: [1].']),
-    entry('/1/status', [
-      'The faults that nodes reported. Each has uuid, node (its UUID), node-name, original (the object that the node reported), repair-status (noted, pending, canceled, failed or completed), jobs, tag and action.',
-    ]),
-    entry('/1/jobs', ['The unfinished jobs of the daemon.']),
-    entry('/1/evacuated', ['Instances that have just left a drained or offline node.']),
-    entry('/metrics', ['Metrics for Prometheus.']),
-    entry('/ui', ['The status page.']),
-    entry('/why', ['The explanations of the reason codes.']),
+    paragraph('The daemon answers GET and HEAD requests, without a login and without TLS.'),
+    ...Object.entries(HTTP_ROUTES).map(([path, [type, content]]) =>
+      entry(path, [`${withoutMarkup(content)} The content type is ${type}.`]),
+    ),
+    paragraph('Each incident in /1/status has these fields:'),
+    ...Object.entries(INCIDENT_FIELDS).map(([field, meaning]) => entry(field, [withoutMarkup(meaning)])),
     heading('EXIT STATUS'),
     entry('0', ['The daemon has started in the background or, with -f, has been stopped.']),
     entry(`${EXIT_FAILURE}`, ['The daemon did not start, for example because it is already running.']),

@@ -23,14 +23,16 @@ const EXIT_CODES: Readonly<Record<ExitCode, readonly [meaning: string, reaction:
   '191': ['promoted, but degraded', 'shows the reason'],
 };
 
-const SIMULATIONS: Readonly<Record<(typeof SIMULATED_FAULT_NAMES)[number], string>> = {
+/** The effect of each condition of a simulation file. The man pages show these texts too. */
+export const SIMULATIONS: Readonly<Record<(typeof SIMULATED_FAULT_NAMES)[number], string>> = {
   'monitor-fails': 'The `monitor` action fails.',
   'start-fails': 'The `start` action fails.',
   'stop-fails': 'The `stop` action fails. After a failed stop of the master role, **the node is fenced**.',
-  'master-daemon-down': 'In full mode, luxid counts as dead.',
-  'master-ip-missing': 'In full mode, the master IP counts as missing.',
+  'master-daemon-down': 'In full mode, the monitor of the master role fails as if luxid were dead.',
+  'master-ip-missing': 'In full mode, the monitor of the master role fails as if the master IP were missing.',
   'not-candidate': 'The node does not take the master role.',
-  'luxi-hangs': 'In full mode, luxid counts as dead. The agents submit no job.',
+  'luxi-hangs':
+    'The agents submit no job, so they mark no node offline. In full mode, the monitor of the master role also fails.',
   'votes-unreachable': 'The agents do not ask the other candidates which node is the master.',
   'fencing-unproven': 'Fencing is not accepted as proof that a node is dead.',
 };
@@ -38,13 +40,13 @@ const SIMULATIONS: Readonly<Record<(typeof SIMULATED_FAULT_NAMES)[number], strin
 export function agentsPage(): string {
   return page(
     '# OCF resource agents and fence agent',
-    '`gnt-ha setup` configures Pacemaker for you. You need this page if you [configure it manually](../how-to/pcs-crmsh.md) instead. The agents read most of their settings from [cluster tags](tags.md).',
+    '`gnt-ha setup` configures Pacemaker for you. You need this page if you [configure it manually](../how-to/pcs-crmsh.md) instead. The agents read most of their settings from [cluster tags](tags.md), including [partial and full mode](../how-to/agents.md).',
     ...AGENTS.flatMap(sections),
     '## Exit codes',
     'A failed or degraded result comes with a [reason code](reason-codes.md).',
     definitions(['code', 'meaning', "Pacemaker's reaction"], EXIT_CODES),
     '## Simulated faults',
-    `A file in ${code(SIMULATED_FAULTS_DIR)} with one of these names simulates a fault on that node, by default for ten minutes.`,
+    `A file in ${code(SIMULATED_FAULTS_DIR)} with one of these names [simulates a fault](../how-to/agents.md#simulate-a-fault) on that node, by default for ten minutes.`,
     definitions(['condition', 'effect'], SIMULATIONS),
     '## fence_ganeti',
     ...FENCE_AGENT_LONGDESC.map(plain),

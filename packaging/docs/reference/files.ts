@@ -1,6 +1,7 @@
 // Generates docs/reference/files.md. test/docs/reference.test.ts checks that no path of src/env/paths.ts is missing.
 
 import * as paths from '../../../src/env/paths.ts';
+import { BINARY, PROGRAMS } from '../../binary/programs.ts';
 import { DROP_INS, ENABLED_UNITS, OTHER_UNITS } from '../../deb/contents.ts';
 import { code, definitions, page, table } from './markdown.ts';
 
@@ -21,6 +22,8 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['Programs that receive notifications.', paths.NOTIFICATION_SCRIPTS_DIR],
     ['[Simulated faults](agents.md#simulated-faults).', paths.SIMULATED_FAULTS_DIR],
     ['Keeps needrestart from restarting the cluster services.', '/etc/needrestart/conf.d/ganeti-ha.conf'],
+    ['Sends notifications while there is no master or no quorum.', '/etc/cron.d/ganeti-ha-notify'],
+    ['Rotates the logs.', '/etc/logrotate.d/ganeti-ha'],
     ['Links to the [hooks](ganeti-interfaces.md#hooks).', paths.HOOKS_DIR],
     ['The DRBD helper of an armed cluster.', paths.DRBD_HELPER_PATH, '/etc/modprobe.d/zz-ganeti-ha.conf'],
     [
@@ -28,6 +31,25 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       '/etc/ganeti/node-diagnose-commands',
       '/etc/ganeti/node-repair-commands',
     ],
+  ],
+  'Files of other packages': [
+    [
+      'The master agent appends four lines, from `# BEGIN ganeti-ha` to `# END ganeti-ha`, on each node that becomes the master.',
+      '/etc/default/ganeti',
+    ],
+    [
+      'Setup writes the configuration and the key of a Corosync cluster that it has created. The configuration changes when you add or remove a node.',
+      '/etc/corosync/corosync.conf',
+      '/etc/corosync/authkey',
+    ],
+    [
+      'Setup creates the certificates for a quorum device. The second directory is on the quorum device itself.',
+      '/etc/corosync/qdevice/net/nssdb',
+      '/etc/corosync/qnetd/nssdb',
+    ],
+    ['Setup creates this key if the cluster has remote nodes.', '/etc/pacemaker/authkey'],
+    ['Setup sets `SBD_WATCHDOG_TIMEOUT` and `SBD_OPTS` if you use a watchdog.', '/etc/default/sbd'],
+    ['Setup offers to add missing names, in lines marked `#gnt-ha-setup`.', '/etc/hosts'],
   ],
   'Log files': [
     ['The log directory.', paths.OWN_LOG_DIR],
@@ -64,6 +86,11 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['The shunned nodes.', paths.SHUNNED_NODES_FILE],
   ],
   'Package files': [
+    [
+      'The binary, and the links through which its programs are called.',
+      ...[BINARY, ...PROGRAMS].map((path) => `/${path}`),
+    ],
+    ['The fence agent that delays fencing, for example during a pause.', '/usr/sbin/fence_ganeti_wait'],
     ['This documentation, which `gnt-ha why CODE` reads.', paths.DOCS_DIR, paths.REASON_CODE_DOCS_DIR],
     [
       'A commented example configuration and its JSON Schema.',
@@ -113,6 +140,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       'Allows luxid and wconfd to start without a vote.',
       paths.NO_VOTING_SHELL_FRAGMENT_FILE,
       paths.NO_VOTING_ENV_FILE,
+      '/run/systemd/system/ganeti-*.d/zz-ganeti-ha.conf',
     ],
     ['Records that the local confd serves an outdated configuration.', paths.CONFD_CONFIG_STALE_SINCE_FILE],
     ['Since when the primary network or a daemon has been failing.', paths.PROBED_FAULT_FILE],
@@ -192,6 +220,7 @@ const CIB_ENTRIES = {
   'ganeti-master-*': 'Whether the node may take the master role, and recent moves of that role.',
   'ganeti-queue-drained': 'A switchover has drained the job queue.',
   'ganeti-master-claim': "A successor's claim, or a cut-off node's consent.",
+  'ganeti-given-way-to': 'The working master to which this returning master has given way.',
   'ganeti-sick': 'When the node became unable to work as master.',
   'ganeti-going-down': 'The node is about to shut down.',
   'ganeti-may-go-down': 'The master has nothing left to migrate from the node.',

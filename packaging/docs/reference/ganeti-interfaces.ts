@@ -6,6 +6,7 @@ import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { INSTANCE_START_GATE_HOOKS } from '../../../src/ganeti/job-preconditions.ts';
 import { NODED_PORT } from '../../../src/ganeti/noded.ts';
 import { INSTANCE_STOP_HOOK, NODE_HOOKS } from '../../deb/contents.ts';
+import { designsSection } from './ganeti-designs.ts';
 import { code, definitions, page } from './markdown.ts';
 
 const NODED = {
@@ -95,5 +96,6 @@ export function interfacesPage(): string {
       .join(', ')}.`,
     '## Files and programs',
     "ganeti-ha reads `config.data`, the ssconf files, job files, livelocks and the cluster's keys and certificates. It controls Ganeti's daemons with `daemon-util`, takes the master role with `gnt-cluster master-failover`, and connects to the QMP sockets of KVM instances.",
+    ...designsSection(),
   );
 }

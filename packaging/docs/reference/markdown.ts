@@ -18,6 +18,11 @@ export function plain(text: string): string {
   return text.replaceAll(/[<*]/g, '\\$&');
 }
 
+/** Removes the marks for code and bold text, so that a man page can show the text. */
+export function withoutMarkup(text: string): string {
+  return text.replaceAll(/`|\*\*/g, '');
+}
+
 /** A table without rows is empty. */
 export function table(columns: readonly string[], rows: readonly (readonly string[])[]): string {
   if (rows.length === 0) return '';

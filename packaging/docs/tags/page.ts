@@ -16,7 +16,7 @@ gnt-group add-tags GROUP TAG
 gnt-instance add-tags INSTANCE TAG
 \`\`\`
 
-In the tags below, numbers are examples and words in capitals are placeholders.
+In the tags below, words in capitals are placeholders. The [settings](settings.md) give the valid values.
 [\`gnt-ha check\`](checks.md) reports ganeti-ha tags that are misspelled or have no effect.
 `;
 

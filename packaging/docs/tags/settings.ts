@@ -21,11 +21,11 @@ function yours(name: string, on: Tag['on'], meaning: string, fallback = ''): Tag
 /** These settings can be overridden by the same tag on an instance or a node group. */
 const OVERRIDABLE = ['repairs.policy', 'repairs.priority', 'repairs.prefer-availability'];
 
-/** Returns values to show. `VALUE` is a placeholder. */
-function listSamples(setting: Setting): readonly (string | number | boolean)[] {
+/** Returns values to show. `NUMBER` and `VALUE` are placeholders. */
+function listSamples(setting: Setting): readonly (string | boolean)[] {
   if (setting.type === 'flag') return [setting.tagged];
   if (setting.type === 'choice') return setting.values.filter((value) => value !== setting.default);
-  return setting.type === 'number' ? [setting.max] : ['VALUE'];
+  return setting.type === 'number' ? ['NUMBER'] : ['VALUE'];
 }
 
 const STORED: TagGroup = {
