@@ -14,6 +14,7 @@ import { benchFlood } from './flood.ts';
 import { benchHandler } from './handler.ts';
 import { measure, prepare } from './measure.ts';
 import { benchNoded } from './noded.ts';
+import { benchPlanner } from './planner.ts';
 import { benchRepair } from './repair.ts';
 import { benchRounds } from './rounds.ts';
 import { benchScenarios } from './scenarios.ts';
@@ -101,7 +102,7 @@ switch (process.argv[2]) {
     process.exitCode = await benchRounds(process.argv[3]);
     break;
   case 'repair':
-    process.exitCode = await benchRepair();
+    process.exitCode = Math.max(benchPlanner(), await benchRepair());
     break;
   case 'handler':
     process.exitCode = await benchHandler();

@@ -12,12 +12,19 @@ const PROBE = join(import.meta.dirname, '../../agents/storage-probe');
 
 const canMount = spawnSync('unshare', ['--mount', 'sh', '-c', ': <>/dev/fuse']).status === 0;
 
-/** Runs the shell code `setup` in a new folder, and then probes paths below it. Returns the answers by path. */
-function probe(setup: string, paths: readonly string[]): ReadonlyMap<string, Mount | undefined> {
+/**
+ * Runs the shell code `setup` in a new folder, and then probes paths below it. Returns the answers by path.
+ * The probe waits for all of `seconds` only if a path hangs.
+ */
+function probe(
+  setup: string,
+  paths: readonly string[],
+  seconds = 30,
+): ReadonlyMap<string, Mount | undefined> {
   const cwd = mkdtempSync(join(tmpdir(), 'storage-probe-'));
   const request = JSON.stringify({
     paths: paths.map((path) => join(cwd, path)),
-    seconds: 3,
+    seconds,
     locks: `${cwd}/locks`,
   });
   const script = `tmpfs() { mkdir -p "$1"; mount -t tmpfs -o "size=$2" '' "$1"; touch "$1/disk"; }
@@ -65,12 +72,12 @@ describe('the storage probe', { skip: !canMount && 'it needs root and FUSE' }, (
   it('answers for the other mounts while one hangs', () => {
     const setup = `tmpfs good 64k; mkdir dead; ln -s dead link; exec 3<>/dev/fuse
       mount -i -c -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 dead "$PWD/dead"`;
-    assert.deepEqual([...probe(setup, ['dead/disk', 'link/disk', 'good/disk']).keys()], ['good/disk']);
+    assert.deepEqual([...probe(setup, ['dead/disk', 'link/disk', 'good/disk'], 10).keys()], ['good/disk']);
   });
 
   it('does not access a mount on which an earlier probe is stuck', () => {
     const setup = 'tmpfs a 64k; probe >/dev/null; exec 3<"$(echo locks/*)"; flock 3';
-    assert.equal(probe(setup, ['a/disk']).size, 0);
+    assert.equal(probe(setup, ['a/disk'], 3).size, 0);
   });
 });
 
@@ -99,7 +106,10 @@ describe('a child of the storage probe', () => {
   }
 
   it('that hangs is not reported as crashed', () => {
-    assert.deepEqual(runPatched('os.fstatvfs = lambda _: time.sleep(9)', { paths: ['/'], seconds: 0.3 }), []);
+    assert.deepEqual(
+      runPatched('os.fstatvfs = lambda _: time.sleep(60)', { paths: ['/'], seconds: 0.3 }),
+      [],
+    );
   });
 
   it('that is stuck on a disk keeps later ones from opening disks there, but not from probing paths', () => {

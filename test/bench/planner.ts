@@ -1,32 +1,36 @@
-// Measures the CPU time of a plan. Other programs on the machine hardly change it.
+// The benchmark of the repair planner alone, without any query.
 
-import assert from 'node:assert/strict';
-import { describe, it } from 'node:test';
-import type {
-  RepairFacts,
-  RepairInstance,
-  RepairJob,
-  RepairNodeState,
-} from '../../../../src/repair/facts.ts';
-import { planRepairPass } from '../../../../src/repair/rules/plan.ts';
-import { clusterOf, instance, job, NOW, P } from '../small-cluster.ts';
+import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../src/repair/facts.ts';
+import { planRepairPass } from '../../src/repair/rules/plan.ts';
+import { clusterOf, instance, job, NOW, P } from '../src/repair/small-cluster.ts';
 
 const NODES = 500;
 const INSTANCES = 10_000;
 
-describe('a plan of 10,000 instances on 500 nodes', () => {
-  it('takes less than 300 ms of CPU time if one node is offline', () => {
-    const facts = cluster((node) => (node === 0 ? 'dead' : 'online'));
-    assert.ok(planRepairPass(facts, id).instances.length > 0);
-    assert.ok(cost(facts) < 300, `${cost(facts)} ms`);
-  });
+const CASES = [
+  { title: 'one node is dead', deadEvery: NODES, minPlanned: 1, budgetMs: 300 },
+  { title: 'every second node is dead', deadEvery: 2, minPlanned: INSTANCES / 2 + 1, budgetMs: 500 },
+] as const;
 
-  it('takes less than 500 ms of CPU time if every second node is offline', () => {
-    const facts = cluster((node) => (node % 2 === 0 ? 'dead' : 'online'));
-    assert.ok(planRepairPass(facts, id).instances.length > INSTANCES / 2);
-    assert.ok(cost(facts) < 500, `${cost(facts)} ms`);
-  });
-});
+/** Measures the CPU time of a plan for a large cluster. Returns the exit code 1 if a budget is missed. */
+export function benchPlanner(): number {
+  console.log(`the planner alone, with ${INSTANCES} instances on ${NODES} nodes:`);
+  let exitCode = 0;
+
+  for (const { title, deadEvery, minPlanned, budgetMs } of CASES) {
+    const facts = cluster((node) => (node % deadEvery === 0 ? 'dead' : 'online'));
+    const planned = planRepairPass(facts, id).instances.length;
+    if (planned < minPlanned) throw new Error(`${title}, but the plan has only ${planned} instances`);
+
+    const cpuMs = cost(facts);
+    const isWithin = cpuMs < budgetMs;
+    console.log(
+      `  ${title}: ${cpuMs.toFixed(0)} ms of CPU, ${isWithin ? 'within' : 'NOT within'} ${budgetMs} ms`,
+    );
+    if (!isWithin) exitCode = 1;
+  }
+  return exitCode;
+}
 
 /**
  * Returns the lowest CPU time of several runs, in milliseconds. The first runs are slower, because Node has not
