@@ -77,8 +77,8 @@ export function makeDisk(wallClock: () => number): Disk {
 /** The content of a disk. Changes to it never fail. */
 interface FileTree {
   readonly files: ReadonlyMap<string, DiskEntry>;
-  /** The index for `stat` and `list`: the names in each folder, with the number of files under each name. */
-  readonly folders: ReadonlyMap<string, ReadonlyMap<string, number>>;
+  /** The index for `stat` and `list`: the names in each folder. */
+  readonly folders: ReadonlyMap<string, ReadonlySet<string>>;
   set(path: string, entry: DiskEntry): void;
   unset(path: string): void;
   put(path: string, text: string, isBase64?: boolean, mode?: number): void;
@@ -86,14 +86,14 @@ interface FileTree {
 
 function createFileTree(wallClock: () => number): FileTree {
   const files = new Map<string, DiskEntry>();
-  const folders = new Map<string, Map<string, number>>();
+  const folders = new Map<string, Set<string>>();
 
   const set = (path: string, entry: DiskEntry): void => {
-    if (!files.has(path)) countNames(folders, path, 1);
+    if (!files.has(path)) addName(folders, path);
     files.set(path, entry);
   };
   const unset = (path: string): void => {
-    if (files.delete(path)) countNames(folders, path, -1);
+    if (files.delete(path)) removeName(folders, files, path);
   };
   const put = (path: string, text: string, isBase64 = false, mode = 0o644): void =>
     set(resolvePath(path), { text, base64: isBase64, mtimeMs: wallClock(), mode });
@@ -115,7 +115,7 @@ function createReadAccess(
       return { kind: 'file', size, mtimeMs, uid: 0, gid: 0, mode };
     }
 
-    const names = folders.get(path.replace(/\/+$/, ''));
+    const names = folders.get(trimSlashes(path));
     if (names === undefined || names.size === 0) return { kind: 'missing' };
     return { kind: 'directory', size: 0, mtimeMs: 0, uid: 0, gid: 0, mode: 0o755 };
   };
@@ -142,7 +142,7 @@ function createReadAccess(
       const entry = files.get(resolvePath(path));
       return entry?.mode === LINK_MODE ? entry.text : undefined;
     },
-    list: (path) => [...(folders.get(resolvePath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
+    list: (path) => [...(folders.get(trimSlashes(resolvePath(path)))?.keys() ?? [])].sort(),
   };
 }
 
@@ -219,22 +219,33 @@ function resolvePath(path: string): string {
   return path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
 }
 
-/** Updates the index of every folder above a file that was added (1) or removed (-1). */
-function countNames(folders: Map<string, Map<string, number>>, path: string, change: 1 | -1): void {
-  for (let end = path.lastIndexOf('/'); end >= 0; end = path.lastIndexOf('/', end - 1)) {
-    const folder = path.slice(0, end);
-    const [name = ''] = path.slice(end + 1).split('/', 1);
-    const names = folders.get(folder) ?? new Map<string, number>();
-    folders.set(folder, names);
+function trimSlashes(path: string): string {
+  return path.endsWith('/') ? path.replace(/\/+$/, '') : path;
+}
 
-    const count = (names.get(name) ?? 0) + change;
-    if (count > 0) {
-      names.set(name, count);
-    } else {
-      names.delete(name);
-    }
-    if (end === 0) return;
+/** Enters a new path in its folder's index, and the folder itself if it was empty. */
+function addName(folders: Map<string, Set<string>>, path: string): void {
+  const end = path.lastIndexOf('/');
+  if (end < 0) return;
+
+  const folder = path.slice(0, end);
+  const names = folders.get(folder) ?? new Set();
+  if (names.size === 0) {
+    folders.set(folder, names);
+    addName(folders, folder);
   }
+  names.add(path.slice(end + 1));
+}
+
+/** Removes a path from its folder's index once nothing is left at or below it, and likewise its folders. */
+function removeName(folders: Map<string, Set<string>>, files: FileTree['files'], path: string): void {
+  const end = path.lastIndexOf('/');
+  const isInUse = files.has(path) || (folders.get(path)?.size ?? 0) > 0;
+  if (end < 0 || isInUse) return;
+
+  const folder = path.slice(0, end);
+  folders.get(folder)?.delete(path.slice(end + 1));
+  removeName(folders, files, folder);
 }
 
 /** The stand-in for Pacemaker's log: one file per node, with this host's last reason to fence it. */

@@ -145,29 +145,57 @@ export function makeWorld(specs: readonly HostSpec[]): World {
       lines.push({ ms: clock.now(), host: host?.name, text });
       world.polling.noteLogLine(`${host?.name} ${text}`);
     },
-    runUntil: async (ms) => {
-      for (;;) {
-        await waitUntilIdle(tracked);
-        const next = clock.next();
-        if (next === undefined || next > ms) break;
-        clock.advanceTo(next);
-      }
-      clock.advanceTo(ms);
-    },
+    runUntil: (ms) => runUntil(clock, tracked, ms),
   };
   return world;
 }
 
+/** The most turns that are queued at once. Each batch costs a round of the event loop, with its system calls. */
+const MAX_BATCH = 64;
+
 /**
- * Waits until no process has code left to run at the current virtual time. One turn of the event loop runs all
- * waiting promises. A process that is still busy after that is loading a module, which takes more turns.
+ * Advances the clock to `ms`, one event per turn. Between two turns Node runs all waiting promises. A process
+ * that is still busy after that is loading a module, so the clock waits for it.
  */
-async function waitUntilIdle(tracked: ReadonlySet<TrackedProcess>): Promise<void> {
-  for (let turns = 0; turns < MAX_TURNS; turns++) {
-    await new Promise((resolve) => setImmediate(resolve));
-    if (![...tracked].some((started) => started.busy())) return;
+function runUntil(clock: DrivenClock, tracked: ReadonlySet<TrackedProcess>, ms: number): Promise<void> {
+  let busyTurns = 0;
+
+  return repeatInTurns(() => {
+    for (const started of tracked) {
+      if (!started.busy()) continue;
+      if (++busyTurns < MAX_TURNS) return 'wait';
+      throw new Error('a simulated process waits for something outside the simulated world');
+    }
+
+    busyTurns = 0;
+    const next = clock.next() ?? Number.POSITIVE_INFINITY;
+    clock.advanceTo(Math.min(next, ms));
+    return next > ms ? 'done' : 'continue';
+  });
+}
+
+/** Calls `turn` from immediates until it is done or throws. After `wait`, the event loop polls for I/O. */
+async function repeatInTurns(turn: () => 'continue' | 'wait' | 'done'): Promise<void> {
+  for (let size = 1; ; ) {
+    const batch = Promise.withResolvers<ReturnType<typeof turn>>();
+    let left = size;
+    const takeTurn = (): void => {
+      if (left === 0) return;
+      try {
+        const outcome = turn();
+        left = outcome === 'continue' ? left - 1 : 0;
+        if (left === 0) batch.resolve(outcome);
+      } catch (error) {
+        left = 0;
+        batch.reject(error);
+      }
+    };
+    for (let index = 0; index < size; index++) setImmediate(takeTurn);
+
+    const outcome = await batch.promise;
+    if (outcome === 'done') return;
+    size = outcome === 'wait' ? 1 : Math.min(2 * size, MAX_BATCH);
   }
-  throw new Error('a simulated process waits for something outside the simulated world');
 }
 
 /** Creates the controls for the hosts' network cables and power switches. */
