@@ -46,8 +46,10 @@ export function startProgram(
   [file = '', ...words]: readonly string[],
   env: NodeJS.ProcessEnv,
 ): RunningProgram {
+  // Without the cache, a program that runs from source spends seconds on stripping types.
+  const cache = file === process.execPath ? { NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE } : {};
   // When Node measures coverage, it adds its variable unless it is named here.
-  const child = spawn(file, words, { env: { NODE_V8_COVERAGE: undefined, ...env }, cwd: '/' });
+  const child = spawn(file, words, { env: { NODE_V8_COVERAGE: undefined, ...cache, ...env }, cwd: '/' });
   const output = { stdout: '', stderr: '' };
   for (const stream of ['stdout', 'stderr'] as const) {
     child[stream].setEncoding('utf8').on('data', (text: string) => {

@@ -177,24 +177,27 @@ function printFailures(stream: TestsStream, log: Log): void {
 /** The test file that runs the scenarios. */
 export const SCENARIOS_FILE = 'test/scenarios/scenarios.test.ts';
 
-/** Writes `count` modules that together import all files. Each module runs in one process. */
+/**
+ * Writes up to `count` modules that together import all files. Each module runs in one process.
+ *
+ * The first has all files but the scenarios, so that Node loads and optimizes their code only once. The others
+ * share the scenarios, which take most of the time and keep the CPU busy while a test of the first one waits.
+ */
 function writeBundles(files: readonly string[], name: string, count: number): string[] {
   const folder = join(PROJECT, 'build', 'tests');
   mkdirSync(folder, { recursive: true });
 
-  return Array.from({ length: count }, (_, index) => {
-    const imports: string[] = [];
-    for (const [position, file] of files.entries()) {
-      if (file === SCENARIOS_FILE) {
-        // The scenarios take as long as all other files together, so every bundle runs a share of them.
-        imports.push(`${file}?part=${index}&parts=${count}`);
-      } else if (position % count === index) {
-        imports.push(file);
-      }
-    }
+  const parts = files.includes(SCENARIOS_FILE) ? Math.max(1, count - 1) : 0;
+  const groups = [
+    files.filter((file) => file !== SCENARIOS_FILE),
+    ...Array.from({ length: parts }, (_, part) => [`${SCENARIOS_FILE}?part=${part}&parts=${parts}`]),
+  ];
 
-    const bundle = join(folder, `${name}-${index + 1}.ts`);
-    writeFileSync(bundle, imports.map((file) => `import '${join(PROJECT, file)}';\n`).join(''));
-    return bundle;
-  });
+  return groups
+    .filter((imports) => imports.length > 0)
+    .map((imports, index) => {
+      const bundle = join(folder, `${name}-${index + 1}.ts`);
+      writeFileSync(bundle, imports.map((file) => `import '${join(PROJECT, file)}';\n`).join(''));
+      return bundle;
+    });
 }

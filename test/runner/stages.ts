@@ -23,7 +23,7 @@ export interface Stage extends RunOptions {
 const WITH_BINARY = { GANETI_HA_TEST_BINARY: '1' };
 
 export const STAGES: readonly Stage[] = [
-  { name: 'unit', concurrency: 2, isBundled: true, isSourceOnly: true },
+  { name: 'unit', concurrency: 3, isBundled: true, isSourceOnly: true },
   // Tests of whole programs mostly wait, so more of them can run than there are CPU cores.
   {
     name: 'programs',
@@ -39,7 +39,8 @@ export const STAGES: readonly Stage[] = [
     needs: 'root',
     lane: 'programs',
   },
-  { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needs: 'lab', lane: 'lab' },
+  // The other tests in test/lab need no hosts, so they belong to `unit`.
+  { name: 'lab', patterns: ['test/lab/lab.test.ts'], concurrency: 1, needs: 'lab', lane: 'lab' },
   {
     name: 'kill',
     patterns: ['test/lab/drills/power-loss.drill.ts'],
@@ -60,7 +61,7 @@ export const STAGES: readonly Stage[] = [
   // A single campaign file already keeps two CPU cores busy.
   { name: 'campaign', patterns: ['test/campaign/*.test.ts'], concurrency: 1, isLong: true },
   // Coverage is measured on the files of `unit`, including the scenarios, and makes them much slower.
-  { name: 'coverage', concurrency: 2, isBundled: true, measuresCoverage: true, isLong: true },
+  { name: 'coverage', concurrency: 3, isBundled: true, measuresCoverage: true, isLong: true },
 ];
 
 /** Returns the subjects, which are the names of the folders in src. */
@@ -84,8 +85,7 @@ function createSubjectStage(subject: string): Stage {
   return {
     name: subject,
     patterns: hasScenarios ? [...unitTests, SCENARIOS_FILE] : unitTests,
-    // A process without any test would count as a failure.
-    concurrency: unitTests.length > 1 ? 2 : 1,
+    concurrency: 3,
     isBundled: true,
     isSourceOnly: true,
     variables: { SCENARIO_SUBJECT: subject },
