@@ -60,7 +60,7 @@ export class BalanceTask implements PeriodicTask<RepairPassReport> {
   /**
    * Decides whether hbal runs, and returns the status text.
    *
-   * @param pass The last repair pass, or undefined if the pass could not run or repairs are off.
+   * @param pass The last repair pass, or undefined if the pass could not run.
    */
   #plan(settings: BalancingFacts['settings'], pass: RepairPassReport | undefined): string {
     const dueMs = this.#lastMs + 1_000 * settings.intervalSeconds;

@@ -80,10 +80,9 @@ export function toStatusView(
   failure: FailureRecord | undefined,
   repairPlan?: RepairPlanView,
 ): StatusView {
-  const { snapshot, plan, health } = status;
+  const { snapshot, plan, health, repairs } = status;
   const { cluster, overrides, ssconf, ganeti, nowMs } = snapshot;
   const { input } = plan;
-  const repairs = status.repairs?.off === true ? undefined : status.repairs;
   const jobs = ganeti?.jobs.filter(({ source }) => isOcfAgentJobSource(source));
   const problems = listProblemsByUrgency(health);
 

@@ -99,7 +99,8 @@ function findOuterCause(
   if (holdup === 'node-unknown') return findFirstProblem([primary, secondary], health);
 
   const isDue = holdup === undefined && isRepairProgressing(instancePlan);
-  return holdup === 'stopped' || isDue ? findProblemBlockingRecovery(health) : undefined;
+  const isSwitchedOff = instancePlan.leftTo === 'administrator' && instancePlan.diagnosis.kind === 'broken';
+  return holdup === 'stopped' || isDue || isSwitchedOff ? findProblemBlockingRecovery(health) : undefined;
 }
 
 function findFirstProblem(

@@ -3,7 +3,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { askPeersAboutMaster } from '../cluster/peers.ts';
-import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { findMajorityMaster } from '../cluster/rules/votes.ts';
 import { checkIfMasterIsSelf } from '../cluster/self.ts';
 import type { Result } from '../env/attempt.ts';
@@ -261,7 +260,7 @@ async function isThisNodeMaster(env: Env): Promise<boolean> {
 
 interface MaintdPassResult {
   readonly state: RepairState;
-  /** The report of the repair pass, or undefined if the pass could not run or repairs are off. */
+  /** The report of the repair pass, or undefined if the pass could not run. */
   readonly pass: RepairPassReport | undefined;
   /** The problems that the background tasks reported at the end of the repair pass. */
   readonly problems: readonly Problem[];
@@ -275,10 +274,7 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
 
   const problems = tasks.runner.listProblems();
   const faultsWithProblems = faults && { ...faults, reasons: [...problems, ...faults.reasons] };
-  const summary: RepairState =
-    outcome.kind === 'off'
-      ? { ...IDLE_REPAIR_STATE, atMs, off: true }
-      : summarizeRepairPass(last, outcome, atMs, faultsWithProblems);
+  const summary = summarizeRepairPass(last, outcome, atMs, faultsWithProblems);
 
   const pass = outcome.value;
   const answers = [...(pass?.instancesSnapshot.answers ?? [])];
@@ -298,7 +294,7 @@ function findNeedsOfPass({ plan, facts, instancesSnapshot }: RepairPassReport): 
 }
 
 interface RepairsAndFaults {
-  readonly outcome: Result<RepairPassReport, RepairPassFailure | { readonly kind: 'off' }>;
+  readonly outcome: Result<RepairPassReport, RepairPassFailure>;
   readonly faults?: NodeFaultSummary;
   /**
    * The result of the instance repairs. It is set only if the next step, the handling of node faults, threw
@@ -313,9 +309,6 @@ interface RepairsAndFaults {
  */
 async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): Promise<RepairsAndFaults> {
   await cancelOverdueSwitchover(env);
-
-  const isEnabled = readSetting(readClusterTags(env.files), 'repairs.enabled');
-  if (!isEnabled) return { outcome: { kind: 'off' } };
 
   let repairs: Result<RepairPassReport, RepairPassFailure> | undefined;
   try {

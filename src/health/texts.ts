@@ -35,9 +35,7 @@ export function listHealthProblemsForDisplay(health: ClusterHealth): readonly Pr
   if (instances.length === 0 || problems.some(createReasonCodeFilter('critical'))) return problems;
 
   const text = `${formatTruncatedList(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
-  const remedy = problems.some(({ code }) => code === Reason.repairsOff)
-    ? advise('To repair manually, run', 'gnt-ha repair')
-    : advise('Wait for the recovery. For its progress, run', `gnt-ha why ${instances[0]}`);
+  const remedy = advise('Wait for the recovery. For its progress, run', `gnt-ha why ${instances[0]}`);
 
   return [...problems, { code: Reason.instanceDown, instances, text, remedy, isPublic: true }];
 }
@@ -76,6 +74,7 @@ export function formatProblemTitle({ code, node }: Problem): string {
 const OTHER_PROTECTIONS = {
   protected: 'protected',
   'after-recover': 'needs an administrator: gnt-ha recover',
+  'left-to-harep': 'left to harep',
   'not-needed': '',
   accepted: 'not protected, as you have accepted',
   'not-checked': 'not checked yet',
@@ -105,6 +104,7 @@ export function summarizeInstances(instances: readonly StateAndProtection[] | nu
     ['unprotected by choice', count(({ protection }) => protection === 'accepted')],
     ['not checked', count(({ protection }) => protection === 'not-checked')],
     ['ready for gnt-ha recover', count(({ protection }) => protection === 'after-recover')],
+    ['left to harep', count(({ protection }) => protection === 'left-to-harep')],
     ['protected', count(({ protection }) => protection === 'protected')],
   ] as const;
 

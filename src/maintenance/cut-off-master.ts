@@ -35,7 +35,7 @@ import {
   addForbiddingConditions,
   buildPermissionContext,
 } from '../permissions/rules/context.ts';
-import { findPermissionRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal, predictPermissionRefusal } from '../permissions/rules/table.ts';
 import { readAdminOverrides } from '../permissions/stored-overrides.ts';
 import type { Problem } from '../problems/problem.ts';
 import { appendEvents } from '../state/event-log.ts';
@@ -61,7 +61,10 @@ export function findObstacleToOwnFencing(
   if (config.kind !== 'ok') return config.message;
 
   const { instances, nodes } = config.value;
-  const protectedInstances = readProtectedInstances(env);
+
+  // The stored list may be from before repairs were switched off.
+  const mayFailOver = predictPermissionRefusal(plan.permissionContext, 'move-instance') === undefined;
+  const protectedInstances = mayFailOver ? readProtectedInstances(env) : [];
   const running = instanceList?.instances
     .filter(({ state }) => state === 'running' || state === 'io-failing')
     .map(({ instance }) => instance);

@@ -160,7 +160,7 @@ const REPAIR_METRICS: readonly Metric[] = [
     help: 'Number of instances by the state of their repair. A blocked instance may also be suspended or not-allowed.',
     labels: ['state'],
     samples: ({ repairs }) =>
-      repairs === undefined || repairs.off === true
+      repairs === undefined
         ? []
         : Object.entries(repairs.counts).map(([state, value]) => ({ labels: { state }, value })),
   },

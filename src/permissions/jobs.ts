@@ -16,6 +16,7 @@ import type { JobOutcome, JobSubmissionResult } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import { type Opcode, withoutDependencies } from '../ganeti/opcodes.ts';
 import { runIfAllowed } from './guard.ts';
+import { HAREP_TAG_PREFIX } from './rules/conditions.ts';
 import {
   findPermissionRefusalAtTime,
   type PermissionContext,
@@ -62,7 +63,9 @@ function findOpcodeRefusal(
     );
   }
 
-  const action = ACTIONS_BY_OPCODE.get(op.OP_ID);
+  const hasHarepTag = Array.isArray(op.tags) && op.tags.some((tag) => tag.startsWith(HAREP_TAG_PREFIX));
+  const ofOpcode = ACTIONS_BY_OPCODE.get(op.OP_ID);
+  const action = ofOpcode === 'change-tags' && hasHarepTag ? 'record-repair' : ofOpcode;
   return action === undefined
     ? { kind: 'purpose', text: `the table of permissions has no row for ${op.OP_ID}` }
     : findPermissionRefusalAtTime(nowMs, permissionContext, action);

@@ -106,7 +106,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH411: advise('Try again when the other repair has ended.'),
   GNH412: advise('Use a full name from', 'gnt-instance list'),
   GNH414: advise('Look for a job filter with', 'gnt-filter list'),
-  GNH415: advise('To enable them, run', 'gnt-ha setup --set repairs.enabled=true'),
+  GNH415: advise('Unless harep repairs the instances, run', 'gnt-ha setup --set repairs.enabled=true'),
   GNH416: advise('Wait if its job makes progress', 'gnt-job list --running'),
   GNH417: advise('After the recovery, read what to repeat', 'gnt-ha why GNH417'),
   GNH420: advise('Fix the fault, then run', 'gnt-ha readmit NODE'),

@@ -29,7 +29,6 @@ export class DiskLockTask implements PeriodicTask<RepairInputs>, FailedStartMemo
   readonly #unlocked = new Map<string, number | undefined>();
 
   follow(pass: RepairPassOutcomeForTask<RepairInputs>): void {
-    if (pass.kind === 'off') this.#failed.clear();
     if (pass.kind !== 'ok') return;
 
     const { facts, instancesSnapshot } = pass.value;

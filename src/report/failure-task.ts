@@ -73,7 +73,7 @@ export class NodeFailureRecordingTask implements PeriodicTask<RepairSnapshot> {
    * The queued snapshots of repair passes. All are processed, not just the newest, because a snapshot from
    * after a failover no longer shows which instances ran on the dead node.
    */
-  readonly #passes: { readonly pass: RepairSnapshot | 'off' | undefined; readonly nowMs: number }[] = [];
+  readonly #passes: { readonly pass: RepairSnapshot | undefined; readonly nowMs: number }[] = [];
   readonly #jobEnds = new Map<number, number>();
 
   constructor(env: Env, logbook: LocalLogbook) {
@@ -82,8 +82,7 @@ export class NodeFailureRecordingTask implements PeriodicTask<RepairSnapshot> {
   }
 
   follow(pass: RepairPassOutcomeForTask<RepairSnapshot>): void {
-    const snapshot = pass.value;
-    this.#passes.push({ pass: pass.kind === 'off' ? 'off' : snapshot, nowMs: this.#env.clock.now() });
+    this.#passes.push({ pass: pass.value, nowMs: this.#env.clock.now() });
   }
 
   isDue(): boolean {
@@ -98,17 +97,16 @@ export class NodeFailureRecordingTask implements PeriodicTask<RepairSnapshot> {
   /**
    * Updates the failure records.
    *
-   * @param pass What the repair pass observed, `off` if repairs are disabled, or undefined if there is no
-   *   result.
+   * @param pass What the repair pass observed, or undefined if there is no result.
    * @param nowMs When the pass ended.
    */
-  async updateRecords(pass: RepairSnapshot | 'off' | undefined, nowMs: number): Promise<void> {
+  async updateRecords(pass: RepairSnapshot | undefined, nowMs: number): Promise<void> {
     const env = this.#env;
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return;
 
-    const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.value) : read.value;
-    let cluster = typeof pass === 'object' ? pass.membership.cluster : undefined;
+    const ssconf = pass ? withNodesOf(pass, read.value) : read.value;
+    let cluster = pass?.membership.cluster;
     if (cluster === undefined && isGanetiManagedByPacemaker(env)) {
       cluster = await observeClusterForCli(env, ssconf.nodeList);
     }

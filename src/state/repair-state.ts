@@ -21,10 +21,6 @@ import {
 export interface RepairState {
   /** When the repair pass ran. All times in this state are in milliseconds since the epoch. */
   readonly atMs: number;
-  /**
-   * Whether a cluster tag has switched repairs off. The other fields then say nothing about needed repairs.
-   */
-  readonly off?: true;
   /** Whether any repair is running or about to start. */
   readonly open: boolean;
   readonly counts: InstanceCountsByRepairState;
@@ -132,7 +128,6 @@ export function readRepairState(
 ): RepairState | undefined {
   const state = readStateFile<OwnedState>(env, REPAIR_STATE_FILE, {
     owner: isText,
-    off: makeValidatorOptional(isBooleanValue),
     atMs: isNumber,
     open: isBooleanValue,
     counts: isObject,

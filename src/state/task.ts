@@ -53,10 +53,10 @@ export interface LastRunTiming {
 }
 
 /**
- * The outcome of a repair pass, as the daemon hands it to each task. `off` means that a cluster tag has
- * switched repairs off, and `refused` that the cluster could not be examined, for the reason in `code`.
+ * The outcome of a repair pass, as the daemon hands it to each task. `refused` means that the cluster
+ * could not be examined, for the reason in `code`.
  */
 export type RepairPassOutcomeForTask<Pass> = Result<
   Pass,
-  { readonly kind: 'off' } | { readonly kind: 'refused'; readonly code: Problem['code'] }
+  { readonly kind: 'refused'; readonly code: Problem['code'] }
 >;

@@ -73,6 +73,7 @@ const SCENARIOS: Readonly<
   },
   balance: { automatic: 'daemon/balancing-rests-during-a-maintenance' },
   'change-tags': { automatic: DRAIN, person: MAINTENANCE },
+  'record-repair': { automatic: 'notify/a-crash-counts-although-one-pass-got-no-answer' },
   housekeeping: {
     automatic: 'instances/a-guest-that-its-user-shut-down-stays-off-after-a-reboot-of-its-node',
   },

@@ -40,6 +40,7 @@ const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {
   'connect-mirror': /^opcode .*"OP_INSTANCE_ACTIVATE_DISKS"/,
   balance: /^run hbal /,
   'change-tags': /^opcode .*"OP_TAGS_/,
+  'record-repair': /^opcode .*"OP_TAGS_.*"tags":\[[^\]]*ganeti:watcher:autorepair:/,
   housekeeping: /^opcode .*("admin_state_source":"user"|"OP_TAGS_DEL".*autorepair:suspend)/,
   'end-job': /^(cancel live foreign|luxid .*"ReplaceFilter"|noded .*end-backup)/,
   'fail-dead-job': /^cancel dead/,

@@ -14,7 +14,7 @@ const PAGE = readText('docs/how-to/repair-policy.md');
 describe('docs/how-to/repair-policy.md', () => {
   it('shows commands with tags that the code understands', () => {
     const commands = [...PAGE.matchAll(/^gnt-(\w+) add-tags (.*autorepair.*)$/gm)];
-    assert.equal(commands.length, 3);
+    assert.equal(commands.length, 4);
     for (const [, , rest = ''] of commands) {
       const tag = rest.slice(rest.indexOf(AUTOREPAIR_PREFIX)).replace(/\$\(date[^)]*\)/, '1763740800');
       const read = parseRepairTag(tag);

@@ -98,7 +98,7 @@ inWorld(
   },
 );
 
-/** Without repairs the daemon asks nothing, so it starts and ends quickly. */
+/** Without repairs the daemon submits no jobs. */
 const IDLE = { tags: ['ocf:repair:off'] };
 
 /** The daemon reads there which Ganeti node this host is. */

@@ -63,17 +63,15 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
   });
 
   withRepairs(
-    'asks luxid nothing while the cluster has the tag ocf:repair:off, but gnt-ha repair still works',
+    'submits no job while the cluster has the tag ocf:repair:off, but gnt-ha repair still works',
     { ...SHARED, tags: [`${AUTOREPAIR}failover`, 'ocf:repair:off'] },
     async (world, luxid) => {
       world.put(`${CONFIG}/ssconf_cluster_tags`, `${AUTOREPAIR}failover\nocf:repair:off\n`);
       await maintain(world);
-      for (const _ of ['one', 'another']) assert.equal((await nextPass(world)).off, true);
-      assert.deepEqual(luxid.requests, []);
+      for (const _ of ['one', 'another']) assert.equal((await nextPass(world)).counts['not-allowed'], 1);
+      assert.deepEqual(luxid.queue.jobs, []);
       assertExit(await world.gntHa('repair'), 0);
       assert.deepEqual(steps(luxid), [FAILOVER]);
-      world.put(`${CONFIG}/ssconf_cluster_tags`, `${AUTOREPAIR}failover\n`);
-      await until(() => repairState(world)?.off === undefined, 'a pass after the tag was removed');
     },
   );
 

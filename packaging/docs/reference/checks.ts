@@ -94,7 +94,7 @@ const CHECKS = {
     'Undrain the queue, delete the filter, or allow more jobs.',
   ],
   'maintenance-daemon': [
-    'The daemon makes progress, repairs are enabled, and no instance has a problem.',
+    'The daemon makes progress, repairs are enabled or left to `harep`, and no instance has a problem.',
     'See `gnt-ha status` and the log of the daemon.',
   ],
   clocks: ['The clocks of all nodes agree within 10 seconds.', 'Fix time synchronization.'],

@@ -208,6 +208,10 @@ function findBestProtection(
   return isForbiddenByObserveMode(snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
 }
 
+function isFailoverPredicted(protection: FailoverProtectionStatus): boolean {
+  return protection === 'protected' || protection === 'left-to-harep';
+}
+
 /**
  * Summarizes a run of `gnt-ha check` for the cluster's health status: the problems to report, and for each
  * instance whether it would be restarted after its node fails.
@@ -234,7 +238,7 @@ export function summarizeCheckForHealthStatus(
     isSettled: !hasFindings && recoveries.every(({ protection }) => protection !== 'unknown'),
     protections: recoveries.map(({ instance, protection }) => [
       instance,
-      protection === 'protected' ? best : protection,
+      isFailoverPredicted(protection) && best !== 'protected' ? best : protection,
     ]),
   };
 }

@@ -1,5 +1,6 @@
 // The checks of `gnt-ha check` that predict the recovery from each node's failure.
 
+import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { hasUnacceptedFailoverRisk } from '../../health/rules/instances.ts';
@@ -174,7 +175,10 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0) {
     const starting = formatCount(all.length - down.length, 'instance');
-    return ok(`${starting} would start on another node${accepted}${describeUnexaminedLocks(facts, all)}`);
+    const proviso = areRepairsLeftToHarep(repairs.value.clusterTags) ? ' if harep runs' : '';
+    return ok(
+      `${starting} would start on another node${proviso}${accepted}${describeUnexaminedLocks(facts, all)}`,
+    );
   }
 
   const isUntagged = lacksFailoverPolicy(

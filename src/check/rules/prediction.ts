@@ -3,6 +3,7 @@
 
 import { checkForNewerMaster } from '../../cluster/rules/newer-master.ts';
 import { copyNodeWithSimulatedState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
+import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { keepsQuorumWithout, listNodesUnderMaintenance } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { describeSuccessorObstacles, findMasterSuccessors } from '../../cluster/rules/successors.ts';
@@ -25,9 +26,7 @@ import {
 } from '../../master/rules/no-voting.ts';
 import { buildMarkOfflineFacts, decideWhetherToMarkOffline } from '../../nodes/rules/offline.ts';
 import type { SchedulerPrediction } from '../../pacemaker/scheduler.ts';
-import { addForbiddingConditions } from '../../permissions/rules/context.ts';
 import { isForbiddenByObserveMode } from '../../permissions/rules/table.ts';
-import { Reason } from '../../problems/codes.ts';
 import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
@@ -37,11 +36,7 @@ import {
   predictInstanceFailovers,
 } from '../../repair/rules/prediction.ts';
 import { adviseOnUnresponsiveNodes } from './advice.ts';
-import {
-  createProblemCodePredicate,
-  GANETI_CONFIG_UNREADABLE_FINDING,
-  splitNodesByResponsiveness,
-} from './check-function.ts';
+import { GANETI_CONFIG_UNREADABLE_FINDING, splitNodesByResponsiveness } from './check-function.ts';
 import {
   type CheckFacts,
   type CheckFactsOnMaster,
@@ -436,22 +431,18 @@ const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstanceFa
  * missing.
  */
 export function predictInstanceRepairs(
-  { problems, master }: CheckFactsOnMaster,
+  { master }: CheckFactsOnMaster,
   failed: readonly string[],
 ): readonly InstanceFailoverPrediction[] | undefined {
   const { repairs, readiness, needs } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
 
-  const isOff = problems.some(createProblemCodePredicate(Reason.repairsOff));
-  const key = [isOff, ...failed].join();
+  const key = failed.join();
   const cached = repairCache.get(master) ?? new Map();
   if (cached.has(key)) return cached.get(key);
 
-  const permissionContext = addForbiddingConditions(repairs.value.permissionContext, {
-    'repairs-off': isOff && 'repairs are switched off',
-  });
   const answers = new Map(splitNodesByResponsiveness(readiness).known.map((answer) => [answer.node, answer]));
-  const repairFacts = { ...repairs.value, permissionContext, survey: { needs, answers } };
+  const repairFacts = { ...repairs.value, survey: { needs, answers } };
   const predictions = predictInstanceFailovers(repairFacts, failed).map((prediction) =>
     applyTakeoverObstacle(prediction, repairFacts, failed),
   );
@@ -515,6 +506,8 @@ export function predictRecovery(facts: CheckFactsOnMaster, failure: SimulatedFai
     risk ?? (facts.problems.some(createReasonCodeFilter('stops-repairs')) ? 'repairs-stopped' : undefined);
   const isAccepted = repairs.kind === 'ok' ? createUnprotectedTagMatcher(repairs.value) : () => false;
 
+  const atBest = areRepairsLeftToHarep(facts.snapshot.ssconf.clusterTags) ? 'left-to-harep' : 'protected';
+
   const instances = predictInstanceRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const { instance, from } = prediction;
     if (prediction.kind === 'stays-down') {
@@ -523,7 +516,7 @@ export function predictRecovery(facts: CheckFactsOnMaster, failure: SimulatedFai
     }
 
     return sharedRisk === undefined
-      ? { instance, from, to: prediction.to, because: prediction.broken, protection: 'protected' }
+      ? { instance, from, to: prediction.to, because: prediction.broken, protection: atBest }
       : { instance, from, to: null, because: ALL_FAILOVER_RISK_TEXTS[sharedRisk], protection: sharedRisk };
   });
 

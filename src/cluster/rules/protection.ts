@@ -13,8 +13,16 @@ import type { NodesSnapshot } from './snapshot.ts';
 const REPAIRS_OFF: Problem = {
   code: Reason.repairsOff,
   text: 'Repairs are switched off, so no instance would start on another node',
-  remedy: advise('Run', 'gnt-ha setup --set repairs.enabled=true'),
+  remedy: [
+    ...advise('If harep repairs the instances, run', 'gnt-ha setup --set accept+=harep'),
+    ...advise('Otherwise run', 'gnt-ha setup --set repairs.enabled=true'),
+  ],
 };
+
+/** Whether repairs are off, and the administrator has declared that Ganeti's harep does them instead. */
+export function areRepairsLeftToHarep(clusterTags: readonly string[]): boolean {
+  return !readSetting(clusterTags, 'repairs.enabled') && readSetting(clusterTags, 'accept').includes('harep');
+}
 
 /**
  * Returns a problem for each choice of an administrator that reduces high availability: an unfinished
@@ -35,7 +43,9 @@ export function listReducedHaWarnings({
     }
   }
 
-  if (!readSetting(ssconf.clusterTags, 'repairs.enabled')) problems.push(REPAIRS_OFF);
+  const { clusterTags } = ssconf;
+  const isAnyoneRepairing = readSetting(clusterTags, 'repairs.enabled') || areRepairsLeftToHarep(clusterTags);
+  if (!isAnyoneRepairing) problems.push(REPAIRS_OFF);
   return problems;
 }
 

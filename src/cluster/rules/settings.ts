@@ -1,7 +1,7 @@
 // The table of all cluster-wide settings that are stored as cluster tags. This module imports only constants,
 // because every OCF monitor loads it and must start quickly.
 
-import { REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
+import { HAREP_TAG_PREFIX, REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
 
 /**
  * The definition of a setting that is stored as a cluster tag.
@@ -53,7 +53,7 @@ function range(min: number, max: number, safer: 'smaller' | 'larger'): NumberSet
 }
 
 /** The warnings of `gnt-ha check` that a site can accept. */
-const ACCEPTABLE = ['bmc-only', 'dns', 'no-fencing-wait', 'no-notifications', 'single-link'];
+const ACCEPTABLE = ['bmc-only', 'dns', 'harep', 'no-fencing-wait', 'no-notifications', 'single-link'];
 
 /** All settings, by their key in the configuration file. A dot separates a group from its key. */
 export const SETTINGS = {
@@ -142,10 +142,11 @@ export const SETTINGS = {
     type: 'flag',
     default: true,
     tagged: false,
-    description: 'Whether the maintenance daemon repairs instances, balances, and reacts to faults.',
+    description:
+      'Whether the maintenance daemon repairs instances, balances, and reacts to faults. It reports problems in either case.',
   },
   'repairs.policy': {
-    tag: 'ganeti:watcher:autorepair:',
+    tag: HAREP_TAG_PREFIX,
     type: 'choice',
     values: ['fix-storage', 'migrate', 'failover', 'reinstall'],
     unset: 'no repairs',

@@ -32,12 +32,14 @@ export type NoFailoverReason = keyof typeof ALL_FAILOVER_RISK_TEXTS;
 /**
  * Whether an instance would be restarted after a failure of its node, and if not, why.
  * - `after-recover`: only once an administrator runs `gnt-ha recover`, because ganeti-ha is in observe mode.
+ * - `left-to-harep`: only if harep runs, which ganeti-ha does not verify.
  * - `not-needed`: the instance is not running.
  * - `accepted`: the instance would stay down, and an administrator has accepted this risk with a tag.
  */
 export type FailoverProtectionStatus =
   | 'protected'
   | 'after-recover'
+  | 'left-to-harep'
   | 'not-needed'
   | 'accepted'
   | 'not-checked'

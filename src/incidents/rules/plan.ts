@@ -203,9 +203,18 @@ function wait(text: string): FaultHandlingBlocker {
  * Returns why the handling of the node's faults has to wait: it is not permitted now, a job is changing the
  * node, or the node's state is unknown.
  */
-function findWait({ node, snapshot }: NodeCase): FaultHandlingBlocker | undefined {
+function findWait({ node, snapshot, noted, tags }: NodeCase): FaultHandlingBlocker | undefined {
   const { name, state } = node;
   const refusal = findPermissionRefusal(snapshot.facts.permissionContext, 'react-to-fault');
+
+  // Unlike a pause, repairs may stay off for good without a warning, so the fault needs a problem of its own.
+  // Scenario: `with-repairs-off-a-fault-is-reported-and-moves-nothing`.
+  const hasOpenFault = noted.length > 0 || tags.some(({ status }) => status === 'pending');
+  if (refusal?.kind === 'repairs-off' && hasOpenFault) {
+    const text = `${name} reports a fault, and nothing is done about it: ${refusal.text}`;
+    const remedy = advise('Fix the fault. To empty the node first, run', `gnt-ha maintenance ${name}`);
+    return { kind: 'blocked', code: Reason.nodeFault, text, remedy };
+  }
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
 
   if (snapshot.tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);

@@ -58,3 +58,6 @@ export const MAX_PERMISSION_CONTEXT_AGE_MS = 180_000;
 
 /** The cluster tag that is present while the setting `repairs.enabled` is off. */
 export const REPAIRS_OFF_TAG = 'ocf:repair:off';
+
+/** The prefix of Ganeti's autorepair tags, which belong to harep while repairs are off. */
+export const HAREP_TAG_PREFIX = 'ganeti:watcher:autorepair:';

@@ -57,6 +57,9 @@ const UNATTENDED = [
   'observe-only',
 ] as const;
 
+/** The conditions that forbid unrequested work which continues while repairs are off, since harep cannot do it. */
+const UPKEEP = [...NOT_MASTER, 'maintenance-mode', 'pause', 'queue-drained', 'observe-only'] as const;
+
 /** The conditions that forbid a repair even if an administrator requests it. */
 const ATTENDED = [...NOT_MASTER, 'pause', 'queue-drained'] as const;
 
@@ -111,6 +114,7 @@ const TABLE = {
   },
   'confirm-off': { does: 'tell Pacemaker that a node is off', person: ['minority'] },
   'continue-alone': { does: 'give one of two nodes quorum, because the other one is off', person: [] },
+  // With repairs off, ganeti-ha cannot know when the failovers have ended, and a booting node would race with them.
   'power-on': {
     does: 'switch a fenced node on',
     automatic: [...UNATTENDED, 'fencing-off'],
@@ -146,9 +150,15 @@ const TABLE = {
     rehearsal: FROZEN,
     person: FROZEN,
   },
+  // `repairs-off` comes first, so that no temporary condition hides it from the repair planner.
+  'record-repair': {
+    does: "write or remove Ganeti's autorepair tags, which `harep` uses too",
+    automatic: ['repairs-off', ...FROZEN],
+    person: FROZEN,
+  },
   housekeeping: {
     does: "record a guest's own shutdown, or remove an expired suspension, before Ganeti's tools do",
-    automatic: [...FROZEN, 'observe-only'],
+    automatic: [...FROZEN, 'repairs-off', 'observe-only'],
     person: FROZEN,
   },
   'end-job': {
@@ -185,10 +195,9 @@ const TABLE = {
   },
   'move-master-role': {
     does: 'ask Pacemaker to move the master role',
-    automatic: UNATTENDED,
+    automatic: UPKEEP,
     rehearsal: ['observe-only', 'no-quorum'],
     person: ['observe-only', 'no-quorum'],
-    exception: 'reboot',
   },
   'control-master-daemons': {
     does: 'start or stop the master daemons on this node',
@@ -250,7 +259,11 @@ const TABLE = {
     person: NOT_MASTER,
   },
   'end-second-copy': { does: 'kill one copy of a guest that is running twice', person: [] },
-  'choose-copy': { does: 'accept an outdated copy of a disk, or mark a replaced one as outdated', ...REPAIR },
+  'choose-copy': {
+    does: 'accept an outdated copy of a disk, or mark a replaced one as outdated',
+    ...REPAIR,
+    automatic: UPKEEP,
+  },
   'seal-copies': {
     does: 'mark the equal DRBD copies of a stopped instance as current',
     automatic: ['observe-only'],

@@ -18,6 +18,7 @@ import { AUTOREPAIR_PREFIX } from '../tags.ts';
 import { adviseWaitForOfflineJob, getStorageKind } from './diagnose.ts';
 import { adviseOnDiskLock } from './disk-locks.ts';
 import { formatRemoveTagsCommand } from './policy.ts';
+import { adviseWhileRepairsAreOff } from './repairs-off.ts';
 
 type RepairNodes = RepairFacts['nodes'];
 
@@ -57,7 +58,8 @@ export function adviseOnUnhealthyInstance(
     );
   }
 
-  return diagnosis.kind === 'blocked' ? diagnosis.remedy : adviseOnRepair(plan, nodes, stop);
+  if (diagnosis.kind === 'blocked') return diagnosis.remedy;
+  return adviseWhileRepairsAreOff(plan) ?? adviseOnRepair(plan, nodes, stop);
 }
 
 /** Whether no node in service has the current data of the instance. */
@@ -193,8 +195,7 @@ function advisePolicy(policy: RepairPolicy, { type }: RepairableDiagnosis): Reme
 /** Returns the advice for a repair that a cluster-wide state forbids, such as a pause or observe mode. */
 function adviseOnStop(instance: string, stop: PermissionRefusal | undefined): Remedy {
   // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
-  const isLeftToAdministrator = stop?.kind === 'observe-only' || stop?.kind === 'repairs-off';
-  if (isLeftToAdministrator) return advise('Run', `gnt-ha repair ${instance}`);
+  if (stop?.kind === 'observe-only') return advise('Run', `gnt-ha repair ${instance}`);
   if (stop?.kind === 'newer-master') return adviseOnPermissionRefusal(stop);
 
   return advise('Fix what stops the repairs. To end a pause, run', 'gnt-ha resume');

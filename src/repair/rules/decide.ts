@@ -51,6 +51,7 @@ export interface InstanceRepairFacts
   readonly stopped: string | undefined;
   /** Why the instance must not leave its primary node, even if it may be started there. */
   readonly noMove?: string | undefined;
+  readonly leftTo?: InstanceRepairPlan['leftTo'];
   readonly instance: RepairInstance;
   readonly diagnosis: InstanceDiagnosis;
   readonly policy: RepairPolicy;
@@ -66,7 +67,7 @@ export function listPendingRepairs({ active, later }: RepairTagState): readonly 
 /** The decision for one instance, without regard to other instances. */
 export type InstanceRepairDecision = Pick<
   InstanceRepairPlan,
-  'state' | 'action' | 'because' | 'ended' | 'lack'
+  'state' | 'action' | 'because' | 'ended' | 'lack' | 'leftTo'
 >;
 
 /** Returns the repair state of an instance from its current tags, its diagnosis and its repair policy. */
@@ -129,7 +130,8 @@ function decideFailed(instanceCase: InstanceRepairFacts): InstanceRepairDecision
   const [failure] = records.failures;
   if (failure === undefined) return undefined;
 
-  const isOver = records.failures.every(({ type }) => isFailureOver(type, instanceCase));
+  const mayRemoveTags = instanceCase.leftTo === undefined;
+  const isOver = mayRemoveTags && records.failures.every(({ type }) => isFailureOver(type, instanceCase));
   if (!isOver || decideSkipped(instanceCase) !== undefined) {
     const mayBeEmpty = records.failures.some(({ type }) => type === 'reinstall');
     const warning = mayBeEmpty ? ', and its disks may be empty' : '';
@@ -536,7 +538,9 @@ export function decideInstanceRepair(
   instanceCase: InstanceRepairFacts,
   newId: () => string,
 ): InstanceRepairDecision {
+  const { leftTo } = instanceCase;
   const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
+  if (leftTo !== undefined) return { ...(settled ?? decideWhileRepairsAreOff(instanceCase)), leftTo };
   if (settled !== undefined) return writeDeferred(settled, instanceCase);
 
   const decision = decideByRepairs(instanceCase, newId);
@@ -547,6 +551,27 @@ export function decideInstanceRepair(
   if (whySlow === undefined || isStopped) return decision;
 
   return { ...decision, state: 'failed', because: `its repair has failed so far: ${whySlow}` };
+}
+
+/**
+ * Determines the state of an instance whose repair is left to others. The decision changes no tag, and a
+ * `pending` tag counts only while a job runs, because nobody may ever continue that repair.
+ * Scenario: `with-repairs-off-no-tag-of-harep-is-touched`.
+ */
+function decideWhileRepairsAreOff(instanceCase: InstanceRepairFacts): InstanceRepairDecision {
+  const { diagnosis, records } = instanceCase;
+  const jobWait = records.active && findReasonToWaitForJob(instanceCase);
+  if (jobWait !== undefined) return createWaitDecision('pending', jobWait);
+
+  if (diagnosis.kind === 'healthy') {
+    const { state, because } = decideForHealthyInstance(instanceCase);
+    return doNothing(state, because);
+  }
+
+  if (diagnosis.kind === 'broken') {
+    return doNothing('not-allowed', describeForbidden(diagnosis, "ganeti-ha's repairs are switched off"));
+  }
+  return doNothing(isBlockedByGuestState(diagnosis) ? 'not-healthy' : 'not-allowed', diagnosis.because);
 }
 
 /**

@@ -54,6 +54,7 @@ import {
   listTagWarnings,
   mayStartRepair,
 } from './policy.ts';
+import { findOtherRepairer } from './repairs-off.ts';
 import { type DecidedCase, listRequests, type RankedCase } from './reservations.ts';
 
 /**
@@ -387,7 +388,16 @@ function buildCases(facts: RepairFacts): readonly RankedCase[] {
   const importanceOf = createRepairPriorityLookup(facts);
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes, survey } = facts;
   const onlineNodes = indexOnlineNodesByNodeGroup(nodes);
-  const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes, survey };
+  const leftTo = findOtherRepairer(facts);
+  const shared = {
+    jobs: indexJobs(facts.jobs),
+    leftTo,
+    nowMs,
+    reinstallDelayMs,
+    mirrorWaitMs,
+    nodes,
+    survey,
+  };
 
   const cases: RankedCase[] = [];
   for (const instance of facts.instances) {

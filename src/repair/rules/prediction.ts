@@ -3,13 +3,14 @@
 import type { UnusableDrbdCopy } from '../../instances/facts.ts';
 import { isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
-import type { Remedy } from '../../problems/remedy.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairNode, RepairPolicy } from '../facts.ts';
-import { UNPROTECTED_INSTANCE_TAG } from '../tags.ts';
+import { readRepairTagState, UNPROTECTED_INSTANCE_TAG } from '../tags.ts';
 import { describeStorageNotDeclaredShared, getStorageKind } from './diagnose.ts';
 import { planRepairsWithTagChanges } from './plan.ts';
 import { createPolicyLookup, lacksFailoverPolicy } from './policy.ts';
 import { describeInstanceProblemCause } from './problems.ts';
+import { findOtherRepairer } from './repairs-off.ts';
 
 /**
  * The reasons why an instance would stay down if its primary node failed. The keys are labels of a metric, so
@@ -100,6 +101,8 @@ export function predictInstanceFailovers(
   facts: RepairFacts,
   failed: readonly string[],
 ): readonly InstanceFailoverPrediction[] {
+  if (findOtherRepairer(facts) === 'harep') return predictFailoversByHarep(facts, failed);
+
   const repairPlan = planRepairsWithTagChanges(
     simulateNodeFailureInRepairFacts(facts, failed),
     () => 'prediction',
@@ -113,6 +116,38 @@ export function predictInstanceFailovers(
     if (plan !== undefined && shouldRun) predictions.push(toPrediction(instance, plan, facts));
   }
   return predictions;
+}
+
+/**
+ * Predicts the failovers that harep would do. Whatever prevents our own failover, such as a lack of memory,
+ * prevents harep's too. In addition, harep handles only DRBD, and never removes the tag of a failed repair.
+ */
+function predictFailoversByHarep(
+  facts: RepairFacts,
+  failed: readonly string[],
+): readonly InstanceFailoverPrediction[] {
+  const conditions = facts.permissionContext.conditions.filter(({ kind }) => kind !== 'repairs-off');
+  const withRepairs = { ...facts, permissionContext: { ...facts.permissionContext, conditions } };
+  const byName = new Map(facts.instances.map((instance) => [instance.name, instance]));
+
+  return predictInstanceFailovers(withRepairs, failed).map((prediction) => {
+    const instance = byName.get(prediction.instance);
+    if (prediction.kind === 'stays-down' || instance === undefined) return prediction;
+
+    const down = { instance: instance.name, from: prediction.from, kind: 'stays-down' } as const;
+    if (instance.template !== 'drbd') {
+      const remedy = advise(
+        'To accept the risk',
+        `gnt-instance add-tags INSTANCE ${UNPROTECTED_INSTANCE_TAG}`,
+      );
+      return { ...down, risk: 'repairs-stopped', because: 'harep fails over only DRBD instances', remedy };
+    }
+
+    const hasFailed = readRepairTagState(instance.tags).failures.length > 0;
+    return hasFailed
+      ? { ...down, risk: 'repair-failed', because: FAILOVER_RISK_TEXTS['repair-failed'] }
+      : prediction;
+  });
 }
 
 function toPrediction(
@@ -166,12 +201,18 @@ function findRisk(
 }
 
 /** Returns why the plan for an instance is not a failover, or undefined if it is one. */
-function findPlanRisk({ state, diagnosis, action, lack }: InstanceRepairPlan): FailoverRisk | undefined {
+function findPlanRisk({
+  state,
+  diagnosis,
+  action,
+  lack,
+  leftTo,
+}: InstanceRepairPlan): FailoverRisk | undefined {
   const wait = action.kind === 'wait' ? action.wait : undefined;
 
   if (state === 'failed' && action.kind === 'none') return 'repair-failed';
   if (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy') return 'mirror-behind';
-  if (wait === 'stopped') return 'repairs-stopped';
+  if (wait === 'stopped' || leftTo !== undefined) return 'repairs-stopped';
   if (lack !== undefined) return 'node-lacks';
 
   const isOnlyAnnounced = action.kind === 'tag' && state === 'needs-repair';

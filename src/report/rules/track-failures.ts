@@ -8,6 +8,7 @@ import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { FenceEvent } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing, parseFencingRequester } from '../../pacemaker/fencing.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
+import { isWaitingForHarep } from '../../repair/rules/repairs-off.ts';
 import { isRepairProgressing } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
 import type { AffectedInstance, FailedNode, FailureRecord, FencingSkippedInObserveMode } from '../records.ts';
@@ -32,8 +33,8 @@ export interface FailureTrackingFacts {
   readonly withheld?: ReadonlyMap<string, FencingSkippedInObserveMode>;
   /** The end times of the jobs that marked nodes offline, by job id. */
   readonly jobEnds: ReadonlyMap<number, number>;
-  /** What the repair pass observed, `off` if repairs are disabled, or undefined if the pass has no result. */
-  readonly pass: PassFacts | 'off' | undefined;
+  /** What the repair pass observed, or undefined if the pass has no result. */
+  readonly pass: PassFacts | undefined;
 }
 
 type PassFacts = Pick<RepairSnapshot, 'facts' | 'plan' | 'instancesSnapshot'>;
@@ -240,7 +241,7 @@ function addLateStarts(
   { instances }: FailureRecord,
   { pass, nowMs }: FailureTrackingFacts,
 ): AffectedInstance[] | null {
-  if (instances === null || pass === undefined || pass === 'off') return instances;
+  if (instances === null || pass === undefined) return instances;
 
   return instances.map((hit) => {
     const observed = pass.instancesSnapshot.instances.get(hit.instance);
@@ -265,7 +266,7 @@ function addGivenUp(
   nodes: readonly FailedNode[],
   { pass }: FailureTrackingFacts,
 ): AffectedInstance[] | null {
-  if (hits === null || pass === undefined || pass === 'off') return hits;
+  if (hits === null || pass === undefined) return hits;
 
   return hits.map((hit) => {
     const givenUp = pass.instancesSnapshot.instances.get(hit.instance)?.givenUp;
@@ -348,7 +349,7 @@ function findOfflineTime(node: string, failedMs: number | null, facts: FailureTr
 /** Updates the list of instances that a failure has affected. */
 function followInstances(record: FailureRecord, facts: FailureTrackingFacts): AffectedInstance[] | null {
   const { pass, cluster, nowMs } = facts;
-  if (pass === undefined || pass === 'off') return record.instances;
+  if (pass === undefined) return record.instances;
 
   const hits = new Map(record.instances?.map((hit) => [hit.instance, hit]));
   const gone = record.nodes.filter(({ returnedMs }) => returnedMs === null).map(({ node }) => node);
@@ -487,7 +488,6 @@ function hasEnded(
   { pass, nowMs }: FailureTrackingFacts,
 ): boolean {
   if (nodes.some(({ offlineMs, returnedMs }) => offlineMs === null && returnedMs === null)) return false;
-  if (pass === 'off') return true;
 
   const waiting = instances?.filter(({ runningMs }) => runningMs === null) ?? [];
   const homes = nodes.filter(({ node }) => waiting.some(({ from }) => from === node));
@@ -496,7 +496,9 @@ function hasEnded(
 
   const names = new Set(waiting.map(({ instance }) => instance));
   if (pass === undefined) return false;
-  return !pass.plan.instances.some((plan) => names.has(plan.instance) && isRepairProgressing(plan));
+
+  const plans = pass.plan.instances.filter(({ instance }) => names.has(instance));
+  return !plans.some((plan) => isRepairProgressing(plan) || isWaitingForHarep(plan));
 }
 
 /**

@@ -93,7 +93,7 @@ function collectArmingFacts({ facts, drbd, members, fencingMethods, tags }: Clus
     isPairWithoutQuorumDevice: members === 2 && !wantsQuorumDevice(facts),
     hasWatchdog: wantsWatchdog(facts),
     hasSecondDevice: fencingMethods > 1,
-    powersOn: readSetting(tags, 'nodes.on-return') !== 'offline',
+    powersOn: readSetting(tags, 'nodes.on-return') !== 'offline' && readSetting(tags, 'repairs.enabled'),
   };
 }
 

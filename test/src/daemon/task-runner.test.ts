@@ -46,7 +46,7 @@ for (const method of ['isDue', 'listSubjects', 'run', 'follow']) {
   it(`an error in ${method} is logged once, and does not stop the other tasks`, async () => {
     const { runner, tick, logged } = start({ name: 'bad', run: async () => false, [method]: fail });
     for (const _ of [1, 2]) {
-      runner.follow({ kind: 'off' });
+      runner.follow({ kind: 'refused', code: 'GNH400' });
       await tick();
     }
     assert.deepEqual(logged, ['GNH011 the task "bad" failed: Error: a bug']);

@@ -199,17 +199,6 @@ describe('the metrics of the maintenance daemon', () => {
     });
   });
 
-  it('lack what is not known while repairs are switched off', () => {
-    const names = Object.keys(
-      read(viewOf({ repairs: { ...IDLE_REPAIR_STATE, atMs: NOW_MS, off: true }, instances: null })),
-    );
-    assert.ok(names.includes('ganeti_ha_last_pass_timestamp_seconds'));
-    assert.deepEqual(
-      names.filter((name) => /^ganeti_ha_(observed_instances|repairs) /.test(name)),
-      [],
-    );
-  });
-
   it('have one series for two problems with the same code', () => {
     const reasons = ['one', 'two'].map((text) => ({ code: 'GNH406', text, sinceMs: NOW_MS }) as const);
     const repairs = { ...IDLE_REPAIR_STATE, atMs: NOW_MS, reasons };

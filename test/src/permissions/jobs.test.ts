@@ -24,6 +24,8 @@ const TAG = { OP_ID: 'OP_TAGS_SET' };
 
 describe('a submission', () => {
   const inMaintenance = permissionContextWith({ 'maintenance-mode': 'on' });
+  const repairsOff = permissionContextWith({ 'repairs-off': 'off' });
+  const ofHarep = { OP_ID: 'OP_TAGS_DEL', tags: ['other', 'ganeti:watcher:autorepair:suspend:1'] };
   const setNode = { OP_ID: 'OP_NODE_SET_PARAMS' };
   const shutdown = { OP_ID: 'OP_INSTANCE_SHUTDOWN' };
 
@@ -31,6 +33,9 @@ describe('a submission', () => {
     ['marks a node offline in maintenance mode', inMaintenance, { ...setNode, offline: true }, 'submitted'],
     ['readmits no node in maintenance mode', inMaintenance, { ...setNode, offline: false }, 'refused'],
     ['drains no node in maintenance mode', inMaintenance, { ...setNode, drained: true }, 'refused'],
+    ["touches none of harep's tags while repairs are off", repairsOff, ofHarep, 'refused'],
+    ['writes other tags while repairs are off', repairsOff, { ...TAG, tags: ['other'] }, 'submitted'],
+    ['is not allowed by having such tags', ALLOWED, { ...ofHarep, OP_ID: 'OP_INSTANCE_CREATE' }, 'refused'],
     ['stops no instance during a pause', PAUSED, shutdown, 'refused'],
     [
       "records a guest's own shutdown during a pause",

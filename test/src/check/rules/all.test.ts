@@ -35,6 +35,7 @@ import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { FAULTS } from '../../../lab/drills/check-faults.ts';
 import { goneNode } from '../../cluster/rules/offline-node.ts';
 import { joinAnswer, NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { permissionContextWith } from '../../permissions/contexts.ts';
 import { clusterOf, P, instance as repairInstance } from '../../repair/small-cluster.ts';
 import { SBD } from '../../setup/rules/hosts.ts';
 
@@ -140,11 +141,19 @@ function answersOf(
 }
 
 /** `web` runs on `b`. */
-function repairsWith(web: Partial<RepairInstance> = {}, freeMiB = 4_096): MasterOnlyFacts['repairs'] {
+const REPAIRS_OFF = permissionContextWith({ 'repairs-off': 'repairs are switched off' });
+
+function repairsWith(
+  web: Partial<RepairInstance> = {},
+  freeMiB = 4_096,
+  permissionContext = permissionContextWith(),
+): MasterOnlyFacts['repairs'] {
   const observed = { state: { kind: 'running', hasRuntime: true }, mirror: 'none' } as const;
   const freeResources = new Map(NODES.map((node) => [node, { memory: freeMiB, disk: 0 }]));
   const instances = [repairInstance('web', { primary: 'b', tags: [`${P}failover`], observed, ...web })];
-  return known(clusterOf([], { instances, freeResources }, { a: 'online', b: 'online', c: 'online' }));
+  return known(
+    clusterOf([], { instances, freeResources, permissionContext }, { a: 'online', b: 'online', c: 'online' }),
+  );
 }
 
 const NEEDS: NodeRequirements = {
@@ -362,7 +371,12 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['an instance that is down', reporting('GNH433'), 'warning', 'maintenance-daemon'],
   ['a daemon that is stuck', reporting('GNH409'), 'critical', 'maintenance-daemon'],
   ['a daemon that restarts often', reporting('GNH409'), 'critical', 'maintenance-daemon'],
-  ['a daemon that is switched off', reporting('GNH415'), 'warning', 'maintenance-daemon instances'],
+  [
+    'repairs that are switched off',
+    { ...reporting('GNH415'), ...master({ repairs: repairsWith({}, 4_096, REPAIRS_OFF) }) },
+    'warning',
+    'maintenance-daemon instances',
+  ],
   ['a remote node', REMOTE, 'ok'],
   ['a remote node without a connection', withRemote(false), 'critical', 'failover'],
   ['a remote node that is a candidate', withRemote(true, NODES), 'warning', 'successor'],

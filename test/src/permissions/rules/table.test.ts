@@ -121,6 +121,13 @@ const CASES: readonly [
     { clusterTags: ['ocf:repair:off'] },
     'repairs-off',
   ],
+  [
+    'marks a replaced copy while repairs are off',
+    'choose-copy',
+    'automatic',
+    { clusterTags: ['ocf:repair:off'] },
+    '',
+  ],
   ['refuses during a pause', 'drain', 'person', pausedUntil(1_001), 'pause'],
   ['ignores a pause that has ended', 'drain', 'person', pausedUntil(1_000), ''],
   ['takes unreadable pauses for a pause', 'restart-daemon', 'automatic', UNREADABLE, 'pause?'],
@@ -326,7 +333,6 @@ describe('an exception', () => {
       'stop-instance',
       'move-instance',
       'connect-mirror',
-      'move-master-role',
     ]);
     assert.deepEqual(listGained(observing, 'reboot'), []);
   });

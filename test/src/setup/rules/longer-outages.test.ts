@@ -51,4 +51,5 @@ it('a cluster without DRBD hears nothing of mirrors', () => {
 
 it('a cluster that switches no node on is told so', () => {
   assert.match(noteFor({ tags: ['ocf:node-offline:on-return:offline'] }), /each fenced node waits for you/);
+  assert.match(noteFor({ tags: ['ocf:repair:off'] }), /each fenced node waits for you/);
 });

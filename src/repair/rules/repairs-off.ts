@@ -1,0 +1,68 @@
+// The rules for a cluster whose repairs are switched off, and are left to Ganeti's harep or to an administrator.
+
+import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
+import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
+import type { InstanceRepairPlan, RepairFacts } from '../facts.ts';
+import { CLUSTER_POLICY_SOURCE, readRepairTagState } from '../tags.ts';
+import { formatRemoveTagsCommand, mayStartRepair, readRepairPolicyFromTags } from './policy.ts';
+
+/** Returns who repairs the instances in place of this repair pass, or undefined if the pass does so itself. */
+export function findOtherRepairer({
+  permissionContext,
+  clusterTags,
+}: RepairFacts): InstanceRepairPlan['leftTo'] {
+  if (predictPermissionRefusal(permissionContext, 'record-repair')?.kind !== 'repairs-off') return undefined;
+  return areRepairsLeftToHarep(clusterTags) ? 'harep' : 'administrator';
+}
+
+/** Whether the next run of harep should repair the instance. harep ignores shared storage and crashed guests. */
+export function isWaitingForHarep({
+  leftTo,
+  state,
+  subject,
+  diagnosis,
+  policy,
+}: InstanceRepairPlan): boolean {
+  if (leftTo !== 'harep' || state !== 'not-allowed' || diagnosis.kind !== 'broken') return false;
+  return subject.template === 'drbd' && diagnosis.step !== 'start' && mayStartRepair(policy, diagnosis);
+}
+
+/**
+ * Returns the advice for an instance that is not repaired because repairs are off, or undefined if the usual
+ * advice applies. Beside harep, it names only Ganeti's commands, because `gnt-ha repair` writes harep's tags.
+ */
+export function adviseWhileRepairsAreOff(plan: InstanceRepairPlan): Remedy | undefined {
+  const { leftTo, state, diagnosis, policy, subject } = plan;
+  const { name } = subject;
+  if (leftTo === undefined) return undefined;
+
+  const [failure] = readRepairTagState(subject.tags).failures;
+  if (leftTo === 'harep' && failure !== undefined) {
+    return advise(
+      'Fix the cause, which gnt-job list --error shows. harep skips the instance until you run',
+      formatRemoveTagsCommand({ object: 'instance', name }, failure.tag),
+    );
+  }
+
+  const isDue = state === 'not-allowed' && diagnosis.kind === 'broken' && mayStartRepair(policy, diagnosis);
+  if (!isDue) return undefined;
+
+  // Without `--watch`, nobody would remove the `pending` tag.
+  if (leftTo === 'administrator') return advise('Run', `gnt-ha repair --watch ${name}`);
+  if (isWaitingForHarep(plan)) {
+    return advise(
+      'Wait for harep. If it does nothing, check its cron job on the master, and run there',
+      'harep --dry-run',
+    );
+  }
+
+  const command = diagnosis.step === 'start' ? 'startup' : diagnosis.step;
+  return advise('harep does not repair this. Run', `gnt-instance ${command} ${name}`);
+}
+
+/** Whether harep would take a drained node for a failed one, because no cluster tag suspends it. */
+export function wouldHarepReactToDrain(clusterTags: readonly string[], nowMs: number): boolean {
+  const policy = readRepairPolicyFromTags(clusterTags, CLUSTER_POLICY_SOURCE, nowMs);
+  return areRepairsLeftToHarep(clusterTags) && policy.kind !== 'suspended';
+}
