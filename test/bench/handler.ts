@@ -28,8 +28,8 @@ export async function benchHandler(): Promise<number> {
   const lab = await openLab({ hosts: 3, blockStorage: true, watcher: false, dir, tied: true });
   try {
     await configureBySetup(lab);
-    // The maintenance daemon would remove the records of disks that Ganeti does not have.
-    await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ocf:repair:off']);
+    // A drained queue keeps the maintenance daemon from removing the records of disks that Ganeti lacks.
+    await lab.exec('h1', ['gnt-cluster', 'queue', 'drain']);
     await Promise.all([PRIMARY, SECONDARY].map((host) => createDevices(lab, host)));
     await reconnect(lab, MAX_DISKS);
     await inKernel(

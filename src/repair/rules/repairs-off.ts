@@ -4,8 +4,8 @@ import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts } from '../facts.ts';
-import { CLUSTER_POLICY_SOURCE, readRepairTagState } from '../tags.ts';
-import { formatRemoveTagsCommand, mayStartRepair, readRepairPolicyFromTags } from './policy.ts';
+import { CLUSTER_POLICY_SOURCE } from '../tags.ts';
+import { mayStartRepair, readRepairPolicyFromTags } from './policy.ts';
 
 /** Returns who repairs the instances in place of this repair pass, or undefined if the pass does so itself. */
 export function findOtherRepairer({
@@ -30,18 +30,17 @@ export function isWaitingForHarep({
 
 /**
  * Returns the advice for an instance that is not repaired because repairs are off, or undefined if the usual
- * advice applies. Beside harep, it names only Ganeti's commands, because `gnt-ha repair` writes harep's tags.
+ * advice applies. Beside harep, it names no command that would begin a repair of our own.
  */
 export function adviseWhileRepairsAreOff(plan: InstanceRepairPlan): Remedy | undefined {
   const { leftTo, state, diagnosis, policy, subject } = plan;
   const { name } = subject;
   if (leftTo === undefined) return undefined;
 
-  const [failure] = readRepairTagState(subject.tags).failures;
-  if (leftTo === 'harep' && failure !== undefined) {
+  if (leftTo === 'harep' && state === 'failed') {
     return advise(
       'Fix the cause, which gnt-job list --error shows. harep skips the instance until you run',
-      formatRemoveTagsCommand({ object: 'instance', name }, failure.tag),
+      `gnt-ha repair --retry ${name}`,
     );
   }
 

@@ -391,7 +391,15 @@ function listRemainingWork(
   if (isOpen || isHealthPartlyUnknown(health)) return health.problems.map(formatProblem);
   if (health.instances === null) return null;
 
-  const displaced = instances.filter(({ from, now }) => now !== null && now.node !== from);
+  // `--bring-back` needs a tag that only our own failovers write.
+  const ofHarep = new Set(
+    health.instances
+      .filter(({ protection }) => protection === 'left-to-harep')
+      .map(({ instance }) => instance),
+  );
+  const displaced = instances.filter(
+    ({ instance, from, now }) => now !== null && now.node !== from && !ofHarep.has(instance),
+  );
   const homes = new Set(displaced.map(({ from }) => from));
   return [...homes].map((node) => `To return the instances of ${node}: gnt-ha readmit --bring-back ${node}`);
 }
