@@ -2,13 +2,6 @@
 
 import type { OfflineTimes } from '../timeline.ts';
 
-export interface DemoOutput {
-  /** Prints one line of progress. */
-  readonly step: (line: string) => void;
-  /** Prints the output of a command, indented. */
-  readonly quote: (text: string) => void;
-}
-
 /** The time of each step after a power cut, in seconds since the epoch. */
 export interface FailureTimes extends OfflineTimes {
   readonly killed: number;
@@ -24,6 +17,12 @@ export interface FailureTimes extends OfflineTimes {
 export interface DemoTimes {
   readonly plain: FailureTimes;
   readonly master: FailureTimes;
+}
+
+/** What a demo on a real cluster has seen. */
+export interface DemoResult extends DemoTimes {
+  /** The output of `gnt-ha report` after the last failure. */
+  readonly report: string;
 }
 
 interface Interval {

@@ -13,7 +13,7 @@ import {
 import { findHolder } from '../holder/client.ts';
 import { listInstances } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
-import { agentsLayer, guestLayer, packageLayer, storageLayer } from '../layer/build.ts';
+import { agentsLayer, guestLayer, type Layer, packageLayer, storageLayer } from '../layer/build.ts';
 import { findBlockStorageObstacle } from '../needs.ts';
 import { hostNames } from '../network.ts';
 import { projectDir } from '../paths.ts';
@@ -21,8 +21,9 @@ import { snapshotLayers } from '../snapshot.ts';
 import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { waitForOffline } from '../timeline.ts';
-import type { DemoOutput, DemoTimes, FailureTimes } from './figures.ts';
-import { buildPackage, showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
+import type { DemoResult, FailureTimes } from './figures.ts';
+import type { DemoOutput, Wait } from './output.ts';
+import { buildPackage, showCluster, waitForReport, waitForSameConfiguration, waitForStart } from './steps.ts';
 
 /**
  * The guests on shared storage. shop fails over to the empty h2, where the second failure must not disturb
@@ -36,59 +37,78 @@ const GUESTS: readonly NewGuest[] = [
 /** The guest on DRBD. It fails over twice, so that each failure hits both kinds of storage. */
 const GUESTS_ON_DRBD: readonly NewGuest[] = [{ name: 'db', host: 'h3', secondary: 'h1' }];
 
-interface GuestDemoResult extends DemoTimes {
-  readonly verdict: Verdict;
+const WAITS = {
+  debian: "the download of Debian's Ganeti and Pacemaker",
+  package: 'the build of ganeti-ha',
+  guests: 'the download of QEMU',
+  storage: 'the download of LVM and DRBD',
+  disks: 'a Ganeti cluster to form',
+  boot: 'the hosts to boot',
+  setup: 'gnt-ha setup',
+  guestsBoot: 'the guests to boot',
+  plainFailover: 'the failover of the guests of h3',
+  readmission: 'h3 to boot and to be readmitted',
+  masterFailover: 'a new master, and the failover of the guests of h1',
+  report: 'gnt-ha report',
+  removal: 'the removal of the cluster',
+} as const;
+
+interface GuestDemo {
+  readonly output: DemoOutput;
+  readonly wait: Wait<keyof typeof WAITS>;
 }
 
-/** Builds the layers that are missing from the cache, with more parallelism than `openLab`. */
-export async function prepareGuestDemo(output: DemoOutput): Promise<void> {
-  const report = async <T>(work: Promise<T>, line: string): Promise<T> => {
-    const result = await work;
-    output.step(line);
-    return result;
-  };
-
-  output.step('preparing the hosts. The first time this takes some minutes');
-  const debian = report(packageLayer(), "ready: Debian's Ganeti, Pacemaker and corosync");
-  const installPackage = async () => {
-    const deb = await buildPackage();
-    await agentsLayer(await debian, deb);
-  };
-
-  await Promise.all([
-    report(installPackage(), 'ready: the package of ganeti-ha'),
-    report(debian.then(guestLayer), 'ready: QEMU and a tiny Linux guest'),
-    report(debian.then(storageLayer), 'ready: a kernel with LVM and DRBD'),
-    report(
-      debian.then((base) => snapshotLayers(base, hostNames(3))),
-      'ready: the disks of a Ganeti cluster',
-    ),
-  ]);
+interface GuestDemoResult extends DemoResult {
+  readonly verdict: Verdict;
 }
 
 /** Runs the demo with real guests. The lab is removed at the end, even after a failure. */
 export async function runGuestDemo(output: DemoOutput): Promise<GuestDemoResult> {
+  const wait = output.planWaits(WAITS);
+  const demo = { output, wait };
+  await buildLayers(demo);
+
   const dir = process.env.LAB_DIR ?? join(projectDir, '.lab', 'demo');
   await removeOldDisks(labAt(dir));
 
   output.step('h1, h2 and h3 boot. h1 is the Ganeti master');
   const lack = findBlockStorageObstacle();
   if (lack !== undefined) output.step(`the guest on DRBD is skipped: ${lack}`);
-  const lab = await openLab({
-    hosts: 3,
-    realGuests: true,
-    blockStorage: lack === undefined,
-    dir,
-    tied: true,
-  });
+  const options = { hosts: 3, realGuests: true, blockStorage: lack === undefined, dir, tied: true };
+  const lab = await wait('boot', openLab(options));
 
   try {
-    await configureAndAddGuests(lab, output);
-    return await cutPowerTwice(lab, output);
+    await configureAndAddGuests(lab, demo);
+    return await cutPowerTwice(lab, demo);
   } finally {
-    await closeLab(lab);
+    await wait('removal', closeLab(lab));
     output.quote('The cluster is removed.');
   }
+}
+
+/** Builds the layers that are missing from the cache, with more parallelism than `openLab`. */
+async function buildLayers({ output, wait }: GuestDemo): Promise<void> {
+  const build = async <T>(name: keyof typeof WAITS, work: Promise<T>, product: string): Promise<T> => {
+    const result = await wait(name, work);
+    output.step(`ready: ${product}`);
+    return result;
+  };
+
+  output.step('preparing the hosts. The first time this takes some minutes');
+  const debian = build('debian', packageLayer(), "Debian's Ganeti, Pacemaker and Corosync");
+  const deb = build('package', buildPackage(), 'the package of ganeti-ha');
+
+  const formCluster = async (base: Layer): Promise<void> => {
+    await Promise.all([snapshotLayers(base, hostNames(3)), deb.then((file) => agentsLayer(base, file))]);
+  };
+  const buildAbove = (base: Layer) =>
+    Promise.all([
+      build('guests', guestLayer(base), 'QEMU and a tiny Linux guest'),
+      build('storage', storageLayer(base), 'a kernel with LVM and DRBD'),
+      build('disks', formCluster(base), 'the disks of a Ganeti cluster'),
+    ]);
+
+  await Promise.all([deb, debian.then(buildAbove)]);
 }
 
 /** Removes the disks of an interrupted demo, so that the new lab does not boot from them. */
@@ -103,35 +123,39 @@ function listGuests(lab: Lab): readonly NewGuest[] {
   return [...GUESTS, ...(lab.hasBlockStorage ? GUESTS_ON_DRBD : [])];
 }
 
-async function configureAndAddGuests(lab: Lab, output: DemoOutput): Promise<void> {
+async function configureAndAddGuests(lab: Lab, { output, wait }: GuestDemo): Promise<void> {
   output.step('on h1: gnt-ha setup --fence ipmilan --bmc ... --autorepair failover');
   await Promise.all([
-    configureBySetup(lab).then(() => output.step('setup is done: the cluster is highly available')),
-    addGuests(lab, listGuests(lab)).then(() =>
+    wait('setup', configureBySetup(lab)).then(() =>
+      output.step('setup is done: the cluster is highly available'),
+    ),
+    wait('guestsBoot', addGuests(lab, listGuests(lab))).then(() =>
       output.step('the guests have booted. Each stores and acknowledges four records a second'),
     ),
   ]);
   await showCluster(lab, 'h1', output);
 }
 
-async function cutPowerTwice(lab: Lab, output: DemoOutput): Promise<GuestDemoResult> {
+async function cutPowerTwice(lab: Lab, { output, wait }: GuestDemo): Promise<GuestDemoResult> {
   const client = listenToGuests(lab);
   const hearAll = () => Promise.all(listGuests(lab).map(({ name }) => client.waitUntilHeard(name)));
 
   try {
     await hearAll();
-    const plain = await cutPower(lab, 'h3', client, output);
+    const plain = await wait('plainFailover', cutPower(lab, 'h3', client, output));
 
     output.step('h3 boots again, and an administrator runs: gnt-ha readmit h3');
-    await bootAndReadmit(lab, 'h3');
+    await wait('readmission', bootAndReadmit(lab, 'h3'));
 
-    const master = await cutPower(lab, 'h1', client, output);
-    await showCluster(lab, master.masterHost ?? 'h2', output);
+    const master = await wait('masterFailover', cutPower(lab, 'h1', client, output));
+    const newMaster = master.masterHost ?? 'h2';
+    await showCluster(lab, newMaster, output);
+    const report = await wait('report', waitForReport(lab, newMaster, 'h1'));
 
     await hearAll();
     const verdict = client.verdict();
     if (!isNothingLost(verdict)) output.step(`the evidence is in ${await lab.collectEvidence('demo')}`);
-    return { plain, master, verdict };
+    return { plain, master, report, verdict };
   } finally {
     client.close();
   }

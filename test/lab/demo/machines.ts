@@ -4,8 +4,9 @@ import { addInstances, type NewInstance } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openMachines } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import type { DemoOutput, DemoTimes, FailureTimes } from './figures.ts';
-import { showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
+import type { DemoResult, FailureTimes } from './figures.ts';
+import type { DemoOutput } from './output.ts';
+import { buildPackage, showCluster, waitForReport, waitForSameConfiguration, waitForStart } from './steps.ts';
 
 /**
  * The only instance on h3. Each victim has just one, because an emulated machine needs minutes per instance.
@@ -13,29 +14,46 @@ import { showCluster, waitForSameConfiguration, waitForStart } from './steps.ts'
 const ON_PLAIN_NODE: NewInstance = { name: 'shop', template: 'drbd', host: 'h3', secondary: 'h2' };
 const ON_MASTER: NewInstance = { name: 'blog', template: 'sharedfile', host: 'h1' };
 
+const WAITS = {
+  package: 'the build of ganeti-ha',
+  machines: 'the virtual machines',
+  instances: 'the creation of the instances',
+  plainFailover: 'the failover of the instance of h3',
+  readmission: 'h3 to boot and to be added again',
+  masterFailover: 'a new master, and the failover of the instance of h1',
+  report: 'gnt-ha report',
+} as const;
+
 /**
  * Runs the demo on virtual machines. They are removed at the end, even after a failure, unless they were
  * already up.
  */
-export async function runMachineDemo(output: DemoOutput): Promise<DemoTimes> {
-  output.step('bringing up three hosts: corosync, Pacemaker, Ganeti, and our package');
+export async function runMachineDemo(output: DemoOutput): Promise<DemoResult> {
+  const wait = output.planWaits(WAITS);
+  output.step('building the package');
+  await wait('package', buildPackage());
+
+  output.step('bringing up three hosts: Corosync, Pacemaker, Ganeti, and our package');
   const wasUp = labAt().hosts.length > 0;
-  const lab = wasUp ? labAt() : await openMachines(3, 'setup');
+  const lab = await wait('machines', wasUp ? Promise.resolve(labAt()) : openMachines(3, 'setup'));
 
   try {
     output.step('creating an instance on h3 and one on h1');
-    await addInstances(lab, [ON_PLAIN_NODE, ON_MASTER]);
+    await wait('instances', addInstances(lab, [ON_PLAIN_NODE, ON_MASTER]));
     await showCluster(lab, 'h1', output);
 
-    const plain = await killHostOf(lab, ON_PLAIN_NODE, output);
+    const plain = await wait('plainFailover', killHostOf(lab, ON_PLAIN_NODE, output));
     await showCluster(lab, 'h1', output);
 
     output.step('h3 boots again; an administrator re-adds it');
-    await bringBack(lab, 'h3');
+    await wait('readmission', bringBack(lab, 'h3'));
 
-    const master = await killHostOf(lab, ON_MASTER, output);
-    await showCluster(lab, master.masterHost ?? 'h2', output);
-    return { plain, master };
+    const master = await wait('masterFailover', killHostOf(lab, ON_MASTER, output));
+    const newMaster = master.masterHost ?? 'h2';
+    await showCluster(lab, newMaster, output);
+
+    const report = await wait('report', waitForReport(lab, newMaster, 'h1'));
+    return { plain, master, report };
   } finally {
     if (!wasUp) await closeLab(lab);
     output.step(wasUp ? 'the machines stay. To remove them: vagrant destroy -f' : 'the machines are removed');

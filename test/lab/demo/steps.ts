@@ -2,10 +2,17 @@
 
 import { makePackage } from '../../../packaging/deb/package.ts';
 import { runCommand, userEnvironment } from '../command.ts';
-import type { Lab } from '../lab.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { projectDir } from '../paths.ts';
 import { findFirstMove } from '../running.ts';
-import type { DemoOutput } from './figures.ts';
+import type { DemoOutput } from './output.ts';
+
+/** The commands that build a lab like the demo's, which stays up. */
+export const LAB_COMMANDS = [
+  'npm run lab -- up 3 --real-guests',
+  'npm run lab -- configure setup',
+  'npm run lab -- guest shop h3',
+];
 
 /**
  * Builds the package and returns its path. The build blocks its process, so it runs in a child while the demo
@@ -35,6 +42,17 @@ export async function waitForStart(
     () => findFirstMove(lab, name, victim, killed),
     120_000,
   );
+}
+
+/** Returns the output of `gnt-ha report`, as soon as it shows the recovery from the victim's failure as over. */
+export async function waitForReport(lab: Lab, master: string, victim: string): Promise<string> {
+  const isOver = async (): Promise<true | NotYet> => {
+    const { stdout } = await lab.exec(master, ['gnt-ha', 'report', '--output', 'json', victim]);
+    return JSON.parse(stdout)?.isOver === true || new NotYet(stdout);
+  };
+
+  await lab.waitFor(`the end of the report on ${victim}`, isOver, 120_000, 1_000);
+  return (await lab.exec(master, ['gnt-ha', 'report'])).stdout;
 }
 
 /**
