@@ -87,9 +87,18 @@ function configure(machine: Machine, { cluster: all = '', group, node }: Program
 }
 
 function settings(values: Readonly<Record<string, string>>): FenceSettings {
-  const read = toFenceSettings({ power_timeout: '1', ...values });
+  const read = toFenceSettings({ power_timeout: '60', ...values });
   assert.ok(read.kind === 'ok', JSON.stringify(read));
   return read.value;
+}
+
+/** Returns an environment in which a sleep takes no real time, and uses up the whole power timeout. */
+function withTimeEndingInSleep(env: Env): Env {
+  let sleptMs = 0;
+  const sleep = async (ms: number) => {
+    sleptMs += ms * 60;
+  };
+  return { ...env, clock: { ...env.clock, sleep, monotonic: () => env.clock.monotonic() + sleptMs } };
 }
 
 onMachine('the out-of-band program switches a node off without the master', async (machine) => {
@@ -107,19 +116,18 @@ onMachine('the out-of-band program switches a node off without the master', asyn
 
 onMachine('a power-off without effect is a failure, also with exit code 0', async (machine) => {
   const env = cluster(machine, ASKS_BMC.replace('power-off)', 'power-off) exit 0;'));
-  const result = await fence(env, settings({ action: 'off', plug: 'h3' }));
+  const monotonic = () => (machine.read('/orders')?.includes('power-status h3') ? 60_000 : 0);
+  const result = await fence(
+    { ...env, clock: { ...env.clock, monotonic } },
+    settings({ action: 'off', plug: 'h3' }),
+  );
   assert.equal(result.code, 1);
-  assert.match(result.text, /^h3\.lab\.test may still be on\. After 1 s: it is still on$/);
+  assert.match(result.text, /^h3\.lab\.test may still be on\. After 60 s: it is still on$/);
 });
 
 onMachine('a refused power-off is told, also if the time ends during the last one', async (machine) => {
   const env = cluster(machine, ASKS_BMC.replace('power-off)', 'power-off) echo refused >&2; exit 1;'));
-  let sleptMs = 0;
-  const sleep = async (ms: number) => {
-    sleptMs += ms * 60;
-  };
-  const clock = { ...env.clock, sleep, monotonic: () => env.clock.monotonic() + sleptMs };
-  const result = await fence({ ...env, clock }, settings({ action: 'off', plug: 'h3', power_timeout: '60' }));
+  const result = await fence(withTimeEndingInSleep(env), settings({ action: 'off', plug: 'h3' }));
   assert.match(result.text, /ended with code 1: refused$/);
 });
 
@@ -147,7 +155,7 @@ onMachine('status is 0 for on, 2 for off, and 1 if the BMC does not answer', asy
 });
 
 onMachine('a program that asks the node itself is refused', async (machine) => {
-  const env = cluster(machine, ASKS_NODE);
+  const env = withTimeEndingInSleep(cluster(machine, ASKS_NODE));
   for (const values of [{ action: 'monitor' }, { action: 'status', plug: 'h2' }]) {
     const { code, text } = await fence(env, settings(values));
     assert.equal(code, 1);
