@@ -6,8 +6,6 @@ import { askHailForTargetNodes } from '../placement/observe.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
-import { wouldHarepReactToDrain } from '../repair/rules/repairs-off.ts';
-import { AUTOREPAIR_PREFIX } from '../repair/tags.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { askCephAboutNode, CephWait } from './ceph.ts';
 import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
@@ -71,7 +69,7 @@ export function runMaintenanceStep(
     // Refuse to begin if some instance could not leave the node. Skip this check if the node is already
     // shutting down, because moving some instances is then better than none.
     if (isFirstStep(step, facts) && !isShutdown) {
-      const predicted = predictEvacuationBesideHarep(request, facts);
+      const predicted = predictNodeEvacuation(facts);
       if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);
     }
 
@@ -135,25 +133,7 @@ export async function checkNodeCanBeEmptied(
   session: NodeMaintenanceSession,
 ): Promise<ReturnType<typeof predictNodeEvacuation>> {
   const observed = await withLocalLuxid(session, (call) => collectMaintenanceFacts(call, session));
-  return observed.kind === 'failed' ? observed : predictEvacuationBesideHarep(session, observed.value);
-}
-
-/**
- * Predicts whether the node can be emptied, and refuses if harep would interfere.
- * Scenario: `a-maintenance-begins-only-while-harep-is-suspended`.
- */
-function predictEvacuationBesideHarep(
-  { env, ssconf }: NodeMaintenanceSession,
-  facts: MaintenanceFacts,
-): ReturnType<typeof predictNodeEvacuation> {
-  if (!wouldHarepReactToDrain(ssconf.clusterTags, env.clock.now())) return predictNodeEvacuation(facts);
-
-  return failure(
-    formatWithRemedy(
-      'harep takes a drained node for a failed one, and would restart its instances and replace its mirrors',
-      advise('To suspend harep until you remove the tag', `gnt-cluster add-tags ${AUTOREPAIR_PREFIX}suspend`),
-    ),
-  );
+  return observed.kind === 'failed' ? observed : predictNodeEvacuation(observed.value);
 }
 
 /** The delay before a migration is retried that failed because the mirror was not in sync. */

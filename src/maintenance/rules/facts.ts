@@ -62,6 +62,8 @@ export interface MaintenanceFacts {
   /** Whether another master candidate is a member, and not in standby. */
   readonly hasSuccessor: boolean;
   readonly permissionContext: PermissionContext;
+  /** The commands that must run first, so that harep does not react to the drain of the node. */
+  readonly harepSuspensions?: readonly string[];
   /** The result of each instance that this command has already handled. */
   readonly settled: ReadonlyMap<string, MoveResult>;
   /** Whether an instance that cannot migrate may be stopped (`--failover`). */

@@ -2,6 +2,7 @@
 
 import { DONE, type Failure, failure } from '../../env/attempt.ts';
 import { placeInstances } from '../../placement/rules/place.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { FENCING_REHEARSAL_TAG, MAINTENANCE_TAG } from '../../state/maintenance-tags.ts';
 import type { InstanceMove, MaintenanceFacts, NodeUnderMaintenance } from './facts.ts';
 import { explainWhyInstanceCannotMigrate, listMigrationRequests } from './moves.ts';
@@ -19,18 +20,36 @@ interface PredictedSteps {
 
 /**
  * Simulates the emptying of a node. Returns the resulting state of the node and its instances, or why the
- * node would not be empty.
+ * node would not be empty. It also fails if harep would interfere.
  * Scenario: `a-maintenance-leaves-guests-that-do-not-run-and-fails-at-a-paused-one`.
+ * Scenario: `a-maintenance-begins-only-while-harep-is-suspended`.
+ * Scenario: `a-suspended-cluster-does-not-hide-a-policy-that-harep-obeys`.
  */
 export function predictNodeEvacuation(
   first: MaintenanceFacts,
 ): { readonly kind: 'emptied'; readonly facts: MaintenanceFacts } | Failure {
+  const { harepSuspensions = [] } = first;
+  if (harepSuspensions.length > 0) return refuseBesideHarep(harepSuspensions);
+
   const { facts, last } = predictMaintenanceSteps(predictWaits(first), decideEnterMaintenance);
   if (last.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${last.text}`);
   if (last.kind !== 'done' || last.left.length === 0) return { kind: 'emptied', facts };
 
   return failure(
     `These instances cannot migrate from ${first.node.name}: ${last.left.join('; ')}. If they may stop for a while, add --failover.`,
+  );
+}
+
+function refuseBesideHarep(commands: readonly string[]): Failure {
+  const remedy = commands.flatMap((command, index) =>
+    advise(index === 0 ? 'To suspend harep until you remove the tag' : 'Also run', command),
+  );
+
+  return failure(
+    formatWithRemedy(
+      'harep takes a drained node for a failed one, and would restart its instances and replace its mirrors',
+      remedy,
+    ),
   );
 }
 

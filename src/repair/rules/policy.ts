@@ -180,14 +180,20 @@ function checkPlace({ object }: RepairPolicyTagOwner, tag: string): string | und
   return findSettingOfTag(tag) === undefined ? ': it is unknown' : misplaced;
 }
 
-type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;
+/** The properties of an instance that decide which tags apply to it. */
+export type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;
+
+/** The objects from which an instance inherits tags: the cluster, and the group of its primary node. */
+export interface InheritedTags extends Pick<RepairFacts, 'clusterTags' | 'groups'> {
+  readonly nodes: ReadonlyMap<string, { readonly group: string }>;
+}
 
 /**
  * Returns a function that reads a value from the tags of an instance, or else of its group, or else of the
  * cluster. The tags of the groups and the cluster are read only once.
  */
 function createTagLookup<Value>(
-  { clusterTags, groups, nodes }: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
+  { clusterTags, groups, nodes }: InheritedTags,
   read: (tags: readonly string[], from: RepairPolicyTagOwner) => Value | undefined,
 ): (instance: TaggedInstance) => Value | undefined {
   const ofCluster = read(clusterTags, CLUSTER_POLICY_SOURCE);
@@ -199,17 +205,27 @@ function createTagLookup<Value>(
     read(tags, { object: 'instance', name }) ?? ofGroups.get(nodes.get(primary)?.group ?? '') ?? ofCluster;
 }
 
+/** Returns a function that finds the policy which the autorepair tags alone give an instance, as harep does. */
+export function createTagPolicyLookup(
+  inherited: InheritedTags,
+  nowMs: number,
+): (instance: TaggedInstance) => RepairPolicy {
+  const findNearest = createTagLookup(inherited, (tags, from) => {
+    const policy = readRepairPolicyFromTags(tags, from, nowMs);
+    return policy.kind === 'none' ? undefined : policy;
+  });
+
+  return (instance) => findNearest(instance) ?? { kind: 'none' };
+}
+
 /** Returns a function that finds the policy of an instance. */
 export function createPolicyLookup(
   facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'nodes'>,
 ): (instance: TaggedInstance & { readonly secondary?: string | undefined }) => RepairPolicy {
-  const byTags = createTagLookup(facts, (tags, from) => {
-    const policy = readRepairPolicyFromTags(tags, from, facts.nowMs);
-    return policy.kind === 'none' ? undefined : policy;
-  });
+  const byTags = createTagPolicyLookup(facts, facts.nowMs);
 
   return (instance) => {
-    const policy = byTags(instance) ?? { kind: 'none' };
+    const policy = byTags(instance);
 
     // If one of the instance's nodes reports a fault that requires evacuation, allow the move even if the
     // autorepair tags do not. A `suspend` tag still applies.

@@ -3,9 +3,9 @@
 import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { InstanceRepairPlan, RepairFacts } from '../facts.ts';
-import { CLUSTER_POLICY_SOURCE } from '../tags.ts';
-import { mayStartRepair, readRepairPolicyFromTags } from './policy.ts';
+import type { InstanceRepairPlan, RepairFacts, RepairPolicyTagOwner } from '../facts.ts';
+import { AUTOREPAIR_PREFIX } from '../tags.ts';
+import { createTagPolicyLookup, type InheritedTags, mayStartRepair, type TaggedInstance } from './policy.ts';
 
 /** Returns who repairs the instances in place of this repair pass, or undefined if the pass does so itself. */
 export function findOtherRepairer({
@@ -60,8 +60,25 @@ export function adviseWhileRepairsAreOff(plan: InstanceRepairPlan): Remedy | und
   return advise('harep does not repair this. Run', `gnt-instance ${command} ${name}`);
 }
 
-/** Whether harep would take a drained node for a failed one, because no cluster tag suspends it. */
-export function wouldHarepReactToDrain(clusterTags: readonly string[], nowMs: number): boolean {
-  const policy = readRepairPolicyFromTags(clusterTags, CLUSTER_POLICY_SOURCE, nowMs);
-  return areRepairsLeftToHarep(clusterTags) && policy.kind !== 'suspended';
+/**
+ * Returns the commands that keep harep from repairing these instances, or none if it would not repair them.
+ * The nearest tag applies, so suspending the cluster does not stop a policy on a group or an instance.
+ */
+export function listHarepSuspensionCommands(
+  inherited: InheritedTags,
+  instances: readonly TaggedInstance[],
+  nowMs: number,
+): readonly string[] {
+  if (!areRepairsLeftToHarep(inherited.clusterTags)) return [];
+
+  const commands = instances
+    .map(createTagPolicyLookup(inherited, nowMs))
+    .filter((policy) => policy.kind === 'allowed' || policy.kind === 'unclear')
+    .map(({ from }) => formatSuspendCommand(from));
+  return [...new Set(commands)];
+}
+
+function formatSuspendCommand({ object, name }: RepairPolicyTagOwner): string {
+  const tag = `${AUTOREPAIR_PREFIX}suspend`;
+  return object === 'cluster' ? `gnt-cluster add-tags ${tag}` : `gnt-${object} add-tags ${name} ${tag}`;
 }
