@@ -7,7 +7,7 @@ Resource agent for the node role of a Ganeti cluster. It is a clone with notify=
 
 On the Ganeti master, the notify and monitor actions check all nodes of the Ganeti cluster. If Pacemaker has fenced a node and it has not returned, they mark it offline in Ganeti. The cluster tag ocf:node-offline:evidence:lost removes the requirement for fencing. A node is never marked offline merely because it was shut down cleanly, is in standby or maintenance, or lost its resources. The master and current members of the cluster are never marked offline. Nothing is done without quorum, or beyond the limit nodes.max-offline.
 
-The start and stop actions do not start or stop the Ganeti daemons. The only exception is full mode, in which start restarts noded or confd if it does not answer.
+The start and stop actions normally leave the Ganeti daemons alone. In full mode, start restarts noded or confd if it does not answer. Without quorum, stop stops the master daemons.
 
 The monitor action reports the resource as degraded, with a reason, if the clone lacks notify=true, if fencing is required but disabled, or if this node is offline in Ganeti.
 

@@ -25,7 +25,7 @@ const EXIT_CODES: Readonly<Record<ExitCode, readonly [meaning: string, reaction:
 
 /** The effect of each condition of a simulation file. The man pages show these texts too. */
 export const SIMULATIONS: Readonly<Record<(typeof SIMULATED_FAULT_NAMES)[number], string>> = {
-  'monitor-fails': 'The `monitor` action fails.',
+  'monitor-fails': 'The `monitor` action fails. With `on-fail=fence`, **the node is fenced**.',
   'start-fails': 'The `start` action fails.',
   'stop-fails': 'The `stop` action fails. After a failed stop of the master role, **the node is fenced**.',
   'master-daemon-down': 'In full mode, the monitor of the master role fails as if luxid were dead.',

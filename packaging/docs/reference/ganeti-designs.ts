@@ -17,7 +17,7 @@ const LINUX_HA: readonly DesignRow[] = [
   ],
   [
     'The master marks a node offline when Pacemaker reports its failure. Fencing and quorum are optional.',
-    'Quorum is required, and by default so is [fencing](../how-to/fencing.md). `nodes.max-offline` limits the number of nodes.',
+    'Quorum is required, and by default so is [fencing](../how-to/fencing.md). `nodes.max-offline` limits how many nodes are marked offline within ten minutes.',
     'A node that is only unreachable still runs its instances, which would then run twice.',
   ],
   [
@@ -28,7 +28,7 @@ const LINUX_HA: readonly DesignRow[] = [
   [
     '`use-poweroff` powers off a node that is being marked offline.',
     'The [power-off](../how-to/agents.md#power-off-or-reboot-a-failed-node) follows once the node is offline, and does not replace fencing.',
-    'Ganeti refuses to power off an online node.',
+    'Without `--ignore-status`, Ganeti powers off only offline nodes.',
   ],
   [
     '`use-powercycle` reboots a node that is being marked offline.',
@@ -45,7 +45,8 @@ const LINUX_HA: readonly DesignRow[] = [
 const AUTOREPAIR: readonly DesignRow[] = [
   [
     'Tags allow four types of repair, suspend repairs, and record their progress.',
-    'The [repair policy](../how-to/repair-policy.md) uses the same [tags](tags.md), with the same precedence.',
+    'The [repair policy](../how-to/repair-policy.md) uses the same [tags](tags.md), with the same precedence. `fix-storage` also restarts crashed instances, and a faulty node is evacuated without a policy.',
+    'The design covers only offline and drained nodes.',
   ],
   [
     'A periodic tool, `harep`, repairs the instances on offline or drained nodes.',
@@ -94,6 +95,11 @@ const REPAIRD: readonly DesignRow[] = [
     "The daemon keeps its state in a section of Ganeti's configuration.",
     'It keeps its state in tags and in the reason trails of jobs.',
     'Ganeti stays unmodified.',
+  ],
+  [
+    'After one failed job, the daemon gives up on the incident.',
+    'A failed move is tried on other nodes, and is retried.',
+    'One unsuitable target must not leave an instance on failing hardware.',
   ],
   [
     'A new round begins when all jobs of the previous one have finished.',

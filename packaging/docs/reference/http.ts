@@ -10,7 +10,10 @@ export const HTTP_ROUTES: Readonly<Record<HttpPath, readonly [type: string, cont
   '/': [JSON_TYPE, 'The supported protocol versions: `[1]`.'],
   '/1': [JSON_TYPE, 'Always `null`.'],
   '/1/status': [JSON_TYPE, 'The list of incidents, which are the faults that nodes have reported.'],
-  '/1/jobs': [JSON_TYPE, 'The IDs of the unfinished Ganeti jobs for repairs and incidents.'],
+  '/1/jobs': [
+    JSON_TYPE,
+    'The IDs of the unfinished Ganeti jobs that repair instances or move them off a faulty node.',
+  ],
   '/1/evacuated': [
     JSON_TYPE,
     'The names of the instances whose repair by migration, failover or reinstallation has succeeded in the last ten minutes.',
