@@ -59,7 +59,7 @@ export function adviseOnUnhealthyInstance(
   }
 
   if (diagnosis.kind === 'blocked') return diagnosis.remedy;
-  return adviseWhileRepairsAreOff(plan) ?? adviseOnRepair(plan, nodes, stop);
+  return adviseWhileRepairsAreOff(plan, nodes) ?? adviseOnRepair(plan, nodes, stop);
 }
 
 /** Whether no node in service has the current data of the instance. */

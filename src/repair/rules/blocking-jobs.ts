@@ -17,9 +17,10 @@ import { attributeActionToFencedNodes, isAllowed } from '../../permissions/rules
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
-import type { RepairFacts, RepairPlan, SubmittedRepairJob } from '../facts.ts';
+import type { RepairFacts, RepairInstance, RepairPlan, SubmittedRepairJob } from '../facts.ts';
 import { isStartOrFailover, readRepairId } from './jobs.ts';
 import { mayStartRepair } from './policy.ts';
+import { findOtherRepairer, isFailoverLeftToHarep } from './repairs-off.ts';
 
 /** The opcode of `gnt-backup export`. */
 export const EXPORT_OPCODE = 'OP_BACKUP_EXPORT';
@@ -270,18 +271,14 @@ export const NO_RECOVERY_JOBS: FailureRecoveryJobs = { jobs: new Map(), stranded
  * Finds the jobs that must end before the guests that are down can run again.
  *
  * The result is empty while failovers are forbidden, for example during a pause. As a consequence, no backup
- * or other job is aborted then.
+ * or other job is aborted then. With repairs off, only the guests that harep fails over count.
  */
 export function collectRecoveryJobs(
   facts: RepairFacts,
   plan: RepairPlan,
   submitted: readonly SubmittedRepairJob[],
 ): FailureRecoveryJobs {
-  if (!isAllowed(attributeActionToFencedNodes(facts.permissionContext), 'move-instance')) {
-    return NO_RECOVERY_JOBS;
-  }
-
-  const absent = facts.instances.filter(
+  const absent = listRecoverableInstances(facts, plan).filter(
     ({ adminState, observed }) => adminState === 'up' && isGuestAbsent(observed.state),
   );
   const down = absent.filter(({ observed }) => observed.state.kind === 'down');
@@ -293,9 +290,43 @@ export function collectRecoveryJobs(
   };
 
   return {
-    jobs: findRecoveryJobs(facts, submitted, guests),
+    jobs: new Map([
+      ...findOfflineJobsAwaitedByHarep(facts, onDeadNode),
+      ...findRecoveryJobs(facts, submitted, guests),
+    ]),
     stranded: listStrandedJobs(facts, plan, guests),
   };
+}
+
+/** Returns the instances for whose recovery other jobs may have to give way. */
+function listRecoverableInstances(facts: RepairFacts, plan: RepairPlan): readonly RepairInstance[] {
+  const permissionContext = attributeActionToFencedNodes(facts.permissionContext);
+  if (isAllowed(permissionContext, 'move-instance')) return facts.instances;
+  if (!isAllowed(permissionContext, 'end-job')) return [];
+
+  return plan.instances
+    .filter(isFailoverLeftToHarep)
+    .map(({ subject }) => subject)
+    .filter(({ primary }) => facts.nodes.get(primary)?.state === 'dead');
+}
+
+/**
+ * Returns the jobs that mark the nodes of these instances offline, if harep waits for them. Our own failovers
+ * are queued behind such a job, but harep submits nothing until it has ended.
+ * Scenario: `a-backup-is-ended-so-that-harep-can-fail-over`.
+ */
+function findOfflineJobsAwaitedByHarep(
+  facts: RepairFacts,
+  onDeadNode: readonly RepairInstance[],
+): FailureRecoveryJobs['jobs'] {
+  const jobs = new Map<number, string>();
+  if (findOtherRepairer(facts) !== 'harep') return jobs;
+
+  for (const { name, primary } of onDeadNode) {
+    const job = facts.nodes.get(primary)?.offlineBy;
+    if (job !== undefined) jobs.set(job, name);
+  }
+  return jobs;
 }
 
 /** The names of the instances that should run, but are not seen running. */

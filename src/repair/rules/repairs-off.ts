@@ -5,7 +5,14 @@ import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairPolicyTagOwner } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
-import { createTagPolicyLookup, type InheritedTags, mayStartRepair, type TaggedInstance } from './policy.ts';
+import { adviseWaitForOfflineJob } from './diagnose.ts';
+import {
+  createTagPolicyLookup,
+  type InheritedTags,
+  mayStartRepair,
+  permitsRepairType,
+  type TaggedInstance,
+} from './policy.ts';
 
 /** Returns who repairs the instances in place of this repair pass, or undefined if the pass does so itself. */
 export function findOtherRepairer({
@@ -14,6 +21,12 @@ export function findOtherRepairer({
 }: RepairFacts): InstanceRepairPlan['leftTo'] {
   if (predictPermissionRefusal(permissionContext, 'record-repair')?.kind !== 'repairs-off') return undefined;
   return areRepairsLeftToHarep(clusterTags) ? 'harep' : 'administrator';
+}
+
+/** Whether harep would fail the instance over after the death of its primary node. */
+export function isFailoverLeftToHarep({ leftTo, state, subject, policy }: InstanceRepairPlan): boolean {
+  const isPermitted = policy.kind === 'allowed' && permitsRepairType(policy.type, 'failover');
+  return leftTo === 'harep' && subject.template === 'drbd' && isPermitted && state !== 'failed';
 }
 
 /** Whether the next run of harep should repair the instance. harep ignores shared storage and crashed guests. */
@@ -32,7 +45,10 @@ export function isWaitingForHarep({
  * Returns the advice for an instance that is not repaired because repairs are off, or undefined if the usual
  * advice applies. Beside harep, it names no command that would begin a repair of our own.
  */
-export function adviseWhileRepairsAreOff(plan: InstanceRepairPlan): Remedy | undefined {
+export function adviseWhileRepairsAreOff(
+  plan: InstanceRepairPlan,
+  nodes: RepairFacts['nodes'],
+): Remedy | undefined {
   const { leftTo, state, diagnosis, policy, subject } = plan;
   const { name } = subject;
   if (leftTo === undefined) return undefined;
@@ -50,6 +66,9 @@ export function adviseWhileRepairsAreOff(plan: InstanceRepairPlan): Remedy | und
   // Without `--watch`, nobody would remove the `pending` tag.
   if (leftTo === 'administrator') return advise('Run', `gnt-ha repair --watch ${name}`);
   if (isWaitingForHarep(plan)) {
+    const primary = nodes.get(subject.primary);
+    if (primary?.offlineBy !== undefined) return adviseWaitForOfflineJob(primary);
+
     return advise(
       'Wait for harep. If it does nothing, check its cron job on the master, and run there',
       'harep --dry-run',

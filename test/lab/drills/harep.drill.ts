@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { readText } from '../../docs/project.ts';
+import { setExportSeconds } from '../backups.ts';
 import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { queryLuxid } from '../luxi.ts';
@@ -10,7 +11,7 @@ import { fullName } from '../network.ts';
 import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
 import { runOnMaster } from './drbd-drills.ts';
 import { bootAndReadmit, drillsOn } from './drill-lab.ts';
-import { withGuests } from './guest-drills.ts';
+import { waitForStatus, withGuests } from './guest-drills.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
 
 /** Returns the recipe for this kind of cluster as a shell script. */
@@ -100,3 +101,30 @@ for (const [snippet, role, title] of DEATHS) {
     }),
   );
 }
+
+const { drill: backupDrill } = drillsOn({
+  hosts: 3,
+  realGuests: true,
+  blockStorage: true,
+  hasScenarios: false,
+});
+
+backupDrill('a backup is ended, so that the dead node goes offline and harep can act', ({ lab, t }) =>
+  withGuests(lab, t, { db: ['third', 'second'], archive: 'second' }, async (scene) => {
+    const { client, master, second, third } = scene;
+    await Promise.all([waitForGuards(lab), waitForAheadRecords(lab, [])]);
+    await lab.exec(master, readRecipe('pcs'), { timeoutMs: 300_000 });
+
+    for (const host of lab.hosts) await setExportSeconds(lab, host, 900);
+    await lab.exec(master, `gnt-backup export --submit --long-sleep -n ${master} archive`);
+    const findData = () => lab.exec(master, 'find /var/lib/ganeti/export -type f -size +0 | grep -q .');
+    await lab.waitFor('data in the backup', findData, 180_000, 1_000);
+
+    await lab.kill(third);
+    await waitForStatus(lab, /GNH417 .*archive/);
+    await client.waitUntilHeard('archive', { on: second });
+    await client.waitUntilHeard('db', { on: second, timeoutMs: 240_000 });
+
+    return { fenced: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
+  }),
+);

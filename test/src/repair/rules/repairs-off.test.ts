@@ -61,6 +61,12 @@ it('the advice starts no second repair beside harep, even during a pause or with
   assert.match(decide({}).advice, /gnt-instance failover web1/);
 });
 
+it('until the dead node is offline, the advice names the offline job instead of harep', () => {
+  const { nodes } = clusterWith(DRBD);
+  const markedSoon = new Map([...nodes].map(([name, node]) => [name, { ...node, offlineBy: 9 }]));
+  assert.match(decide(DRBD, { nodes: markedSoon }).advice, /^Wait for job 9 to end/);
+});
+
 it('without harep, the advice is a manual repair, which the switch does not forbid', () => {
   const { because, advice } = decide(DRBD, { clusterTags: HAREP.slice(0, 2) });
   assert.match(because, /repairs are switched off/);
