@@ -12,7 +12,7 @@ import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
 import { CEPH_STEADY_MS } from './rules/ceph.ts';
 import type { InstanceMove, MaintenanceFacts, MoveResult } from './rules/facts.ts';
 import { listMigrationRequests } from './rules/moves.ts';
-import { predictMaintenanceSteps, predictNodeEvacuation } from './rules/predict.ts';
+import { checkHarepIsSuspended, predictMaintenanceSteps, predictNodeEvacuation } from './rules/predict.ts';
 import { decideEnterMaintenance, decideLeaveMaintenance, type MaintenanceStep } from './rules/steps.ts';
 import {
   buildWaitAndRetryResult,
@@ -66,10 +66,10 @@ export function runMaintenanceStep(
     const facts = await collectFacts(call, request);
     const step = DECIDE[wanted](facts);
 
-    // Refuse to begin if some instance could not leave the node. Skip this check if the node is already
-    // shutting down, because moving some instances is then better than none.
-    if (isFirstStep(step, facts) && !isShutdown) {
-      const predicted = predictNodeEvacuation(facts);
+    // Refuse to begin if some instance could not leave the node. If the node is already shutting down, moving
+    // some instances is better than none, unless the drain would make harep repair them.
+    if (isFirstStep(step, facts)) {
+      const predicted = isShutdown ? checkHarepIsSuspended(facts) : predictNodeEvacuation(facts);
       if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);
     }
 

@@ -1,6 +1,6 @@
 // Predicts the effect of each maintenance step, so that all steps can be shown and checked in advance.
 
-import { DONE, type Failure, failure } from '../../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure } from '../../env/attempt.ts';
 import { placeInstances } from '../../placement/rules/place.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { FENCING_REHEARSAL_TAG, MAINTENANCE_TAG } from '../../state/maintenance-tags.ts';
@@ -22,14 +22,12 @@ interface PredictedSteps {
  * Simulates the emptying of a node. Returns the resulting state of the node and its instances, or why the
  * node would not be empty. It also fails if harep would interfere.
  * Scenario: `a-maintenance-leaves-guests-that-do-not-run-and-fails-at-a-paused-one`.
- * Scenario: `a-maintenance-begins-only-while-harep-is-suspended`.
- * Scenario: `a-suspended-cluster-does-not-hide-a-policy-that-harep-obeys`.
  */
 export function predictNodeEvacuation(
   first: MaintenanceFacts,
 ): { readonly kind: 'emptied'; readonly facts: MaintenanceFacts } | Failure {
-  const { harepSuspensions = [] } = first;
-  if (harepSuspensions.length > 0) return refuseBesideHarep(harepSuspensions);
+  const harepCheck = checkHarepIsSuspended(first);
+  if (harepCheck.kind === 'failed') return harepCheck;
 
   const { facts, last } = predictMaintenanceSteps(predictWaits(first), decideEnterMaintenance);
   if (last.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${last.text}`);
@@ -40,8 +38,16 @@ export function predictNodeEvacuation(
   );
 }
 
-function refuseBesideHarep(commands: readonly string[]): Failure {
-  const remedy = commands.flatMap((command, index) =>
+/**
+ * Fails if harep would react to the drain of the node.
+ * Scenario: `a-maintenance-begins-only-while-harep-is-suspended`.
+ * Scenario: `a-suspended-cluster-does-not-hide-a-policy-that-harep-obeys`.
+ * Scenario: `a-reboot-drains-no-node-while-harep-is-active`.
+ */
+export function checkHarepIsSuspended({ harepSuspensions = [] }: MaintenanceFacts): Attempt {
+  if (harepSuspensions.length === 0) return DONE;
+
+  const remedy = harepSuspensions.flatMap((command, index) =>
     advise(index === 0 ? 'To suspend harep until you remove the tag' : 'Also run', command),
   );
 
