@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
+import { GANETI_DEFAULTS_FILE } from '../../src/master/defaults.ts';
 import { OBSERVE_ONLY_TAG } from '../../src/permissions/rules/observe-only.ts';
 import { AUTOREPAIR_PREFIX } from '../../src/repair/tags.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
@@ -49,7 +50,8 @@ function isAllowed({ host, kind, text }: Effect): boolean {
     case 'luxid':
       return isQueryOrRecord(text);
     case 'write':
-      return text.includes('ganeti-ha');
+      // Each new master gets our lines in Ganeti's defaults file, in either mode (docs/how-to/install.md).
+      return text.includes('ganeti-ha') || text === GANETI_DEFAULTS_FILE;
     case 'signal': {
       const daemon = host.disk.read('/run/ganeti-ha/maintd.pid');
       return daemon.kind === 'ok' && daemon.value.startsWith(`${text.split(' ')[1]} `);

@@ -144,6 +144,9 @@ function createEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
       now: () => SCENARIO_START_MS + world.clock.now() + host.skewMs,
       monotonic: () => world.clock.now(),
       sleep: (ms) => {
+        // Code that pauses after an error also catches its own death. A second error would have no handler.
+        if (!life.isRunning()) return new Promise<void>(() => {});
+
         life.step();
         const timers = spec.pollsMs?.includes(ms) ? world.polling : world.clock;
         return life.wait(new Promise<void>((resolve) => timers.after(ms, resolve)));
