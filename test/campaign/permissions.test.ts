@@ -134,6 +134,7 @@ function listCommands(condition: ForbiddingCondition, { cluster }: Scenario): re
   const commands: Partial<Record<ForbiddingCondition, readonly string[]>> = {
     'no-quorum': cluster.hosts.map((host) => `cut ${host}`),
     'observe-only': ['add-tag ocf:observe-only'],
+    'repairs-off': ['add-tag ocf:repair:off'],
     pause: PAUSE,
     'timed-pause': PAUSE,
     'maintenance-mode': ['maintenance-mode on'],

@@ -97,6 +97,7 @@ function listTrueConditions({ world, pacemaker }: SimCluster, host: SimHost): re
   const holding: readonly (ForbiddingCondition | false)[] = [
     !pacemaker.hasQuorum(host.name) && 'no-quorum',
     read(host, ssconfPath('cluster_tags')).includes('ocf:observe-only') && 'observe-only',
+    read(host, ssconfPath('cluster_tags')).includes('ocf:repair:off') && 'repairs-off',
     isPausedNow && 'pause',
     isPausedNow && 'timed-pause',
     hasProperty(host, 'maintenance-mode', 'true') && 'maintenance-mode',
@@ -133,13 +134,16 @@ export function watchPermissions(
     for (const action of findActions(text, command)) {
       const key = `${action} ${purpose}`;
       if (!seen.has(key)) seen.set(key, world.clock.now() - beganMs);
-      const { [purpose]: forbidding, isPartOfRecovery } = TABLE[action];
+      const { [purpose]: forbidding, isPartOfRecovery, exception } = TABLE[action];
       const isRecovery =
         isPartOfRecovery && world.lines.some((line) => /^fencing: .* (done|confirmed)/.test(line.text));
+      const isForReboot =
+        exception === 'reboot' && world.lines.some((line) => line.text.startsWith('> systemctl-'));
+      const lifted = [isRecovery && 'observe-only', isForReboot && 'repairs-off'];
       const holding = (forbidding ?? []).filter(
         (name) =>
           world.clock.now() - (sinceMs.get(`${host.name} ${name}`) ?? Number.POSITIVE_INFINITY) >
-            GRACE_MS[purpose] && !(name === 'observe-only' && isRecovery),
+            GRACE_MS[purpose] && !lifted.includes(name),
       );
       if (forbidding === undefined || holding.length > 0) {
         violations.push(
