@@ -165,7 +165,7 @@ export const VARIANTS: readonly Variant[] = [
     schedule: {
       cluster: '{ "hosts": 4 }\n',
       commands:
-        '10s power-off h1 h4\n100s move ganeti-master h2\n360s power-on h1\n368s start-daemon h1 wconfd\n368s start-daemon h1 luxid\n375s kill-daemon h1 noded\n8m end\n',
+        '10s power-off h1 h4\n100s move ganeti-master h2\n360s power-on h1\n369s start-daemon h1 wconfd\n369s start-daemon h1 luxid\n375s kill-daemon h1 noded\n8m end\n',
     },
   },
   {
