@@ -24,9 +24,13 @@ export function drillPath(name: string): string {
   return `test/lab/drills/${name}.drill.ts`;
 }
 
+function readRecordedTimes(): Readonly<Record<string, number>> {
+  return JSON.parse(readFileSync(join(PROJECT, RECORDED_TIMES_FILE), 'utf8'));
+}
+
 /** Lists all drill files with their recorded times, in alphabetical order. */
 export function listDrills(): readonly TimedDrill[] {
-  const times: Record<string, number> = JSON.parse(readFileSync(join(PROJECT, RECORDED_TIMES_FILE), 'utf8'));
+  const times = readRecordedTimes();
   const names = filesOf(drillPath('*')).map((file) => basename(file, '.drill.ts'));
 
   return names.map((name) => ({ name, seconds: times[name] ?? DEFAULT_SECONDS }));
@@ -34,9 +38,13 @@ export function listDrills(): readonly TimedDrill[] {
 
 /** Replaces the recorded times of the given files, and keeps those of the others. */
 export function recordTimes(measured: readonly TimedDrill[]): void {
-  const times = Object.fromEntries(
-    [...listDrills(), ...measured].map(({ name, seconds }) => [name, seconds]),
-  );
+  const known = {
+    ...readRecordedTimes(),
+    ...Object.fromEntries(measured.map(({ name, seconds }) => [name, seconds])),
+  };
+
+  // Files without a measurement stay out, so that their estimate does not pass for a recorded time.
+  const times = Object.fromEntries(listDrills().map(({ name }) => [name, known[name]]));
   writeFileSync(join(PROJECT, RECORDED_TIMES_FILE), `${JSON.stringify(times, null, 2)}\n`);
 }
 
