@@ -37,6 +37,7 @@ import {
   P,
   planned,
   job as repairJob,
+  withNode,
 } from '../small-cluster.ts';
 
 function job(
@@ -316,6 +317,57 @@ test('a job that this pass has submitted is a part of the recovery', () => {
   const facts = clusterWith({});
   const submitted = { job: 8, step: 'failover', on: { name: 'web1' } } as SubmittedRepairJob;
   assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), [submitted]).jobs], [[8, 'web1']]);
+});
+
+const REPAIRS_OFF = { 'repairs-off': 'repairs are switched off' };
+
+const BESIDE_HAREP = {
+  clusterTags: [`${P}failover`, 'ocf:repair:off', 'ocf:check:accept:harep'],
+  permissionContext: permissionContextWith(REPAIRS_OFF),
+};
+
+const ON_DRBD = { template: 'drbd', secondary: 'h4.lab.test' } as const;
+
+/** Returns the jobs of the recovery of web1, while job 9 is to mark the dead h1 offline. */
+function collectBeforeOffline(given: Partial<RepairInstance>, rest: Partial<RepairFacts>) {
+  const facts = withNode(clusterWith(given, { ...BESIDE_HAREP, ...rest }), 'h1.lab.test', { offlineBy: 9 });
+  return collectRecoveryJobs(facts, planned(facts), []);
+}
+
+test('the offline job is a part of the recovery of a guest that harep will fail over', () => {
+  assert.deepEqual([...collectBeforeOffline(ON_DRBD, {}).jobs], [[9, 'web1']]);
+});
+
+test("once the node is offline, the recovery consists of harep's failover", () => {
+  const jobs = [repairJob(7, { status: 'unfinished', step: 'failover' })];
+  const facts = clusterWith(ON_DRBD, { ...BESIDE_HAREP, jobs });
+  assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), []).jobs], [[7, 'web1']]);
+});
+
+for (const [title, given, rest] of [
+  ['harep ignores its storage', {}, {}],
+  ['its policy allows no failover', { ...ON_DRBD, tags: [`${P}migrate`] }, {}],
+  ['its repair has failed', { ...ON_DRBD, tags: [`${P}result:failover:a:1:failure:7`] }, {}],
+  ['nobody has declared that harep runs', ON_DRBD, { clusterTags: [`${P}failover`, 'ocf:repair:off'] }],
+  [
+    'the cluster is paused',
+    ON_DRBD,
+    { permissionContext: permissionContextWith({ ...REPAIRS_OFF, pause: 'paused' }) },
+  ],
+  [
+    'our own failover is queued behind it',
+    ON_DRBD,
+    { clusterTags: [`${P}failover`], permissionContext: permissionContextWith() },
+  ],
+] as const) {
+  test(`no job gives way to the offline job for a guest if ${title}`, () => {
+    assert.deepEqual([...collectBeforeOffline(given, rest).jobs], []);
+  });
+}
+
+test('no job gives way for a crashed guest, which harep does not start', () => {
+  const jobs = [repairJob(7, { status: 'unfinished', isReconciling: true })];
+  assert.deepEqual([...collectBeforeOffline({ ...ON_DRBD, ...CRASHED }, { jobs }).jobs], []);
 });
 
 test('a job is not in its own way, and a migration steps aside only for a recovery of its own instance', () => {
