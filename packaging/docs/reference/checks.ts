@@ -46,7 +46,7 @@ const CHECKS = {
     'Set a [repair policy](../how-to/repair-policy.md), free memory, or wait for the resync. The instance tag `ocf:repair:unprotected` accepts the risk.',
   ],
   maintenance: [
-    'No node is in maintenance or in a rehearsal.',
+    'No node is in maintenance or in a rehearsal, and `harep` prevents no migration before a shutdown.',
     'Run `gnt-ha readmit NODE` when the work is done.',
   ],
   simulations: ['No node has a simulation file.', 'Remove the file.'],

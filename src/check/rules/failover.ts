@@ -1,5 +1,6 @@
 // The checks of `gnt-ha check` that predict the recovery from each node's failure.
 
+import { readShutdownMigrationTimeoutMs } from '../../cluster/rules/pass-settings.ts';
 import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
@@ -8,6 +9,7 @@ import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
 import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
+import { getStorageKind } from '../../repair/rules/diagnose.ts';
 import { lacksFailoverPolicy, readRepairPolicyFromTags } from '../../repair/rules/policy.ts';
 import {
   createUnprotectedTagMatcher,
@@ -15,6 +17,7 @@ import {
   type InstanceFailoverPrediction,
   mayFailOverDespiteRisk,
 } from '../../repair/rules/prediction.ts';
+import { listHarepSuspensionCommands } from '../../repair/rules/repairs-off.ts';
 import { CLUSTER_POLICY_SOURCE, UNPROTECTED_INSTANCE_TAG } from '../../repair/tags.ts';
 import { INSPECT_PACEMAKER_ADVICE, PING_LUXID_ADVICE } from './advice.ts';
 import {
@@ -266,12 +269,33 @@ function describeUnprotected(
   return toFinding(`instances that ${verb} stay down: ${text}`, [...distinct.values()].flat());
 }
 
-function assessMaintenance(facts: CheckFacts): Finding {
+function assessMaintenance(facts: CheckFactsOnMaster): Finding {
   if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', PING_LUXID_ADVICE);
   return (
     mergeHealthProblemsToFinding(facts, createProblemCodePredicate(Reason.nodeInMaintenance)) ??
+    findMigrationsPreventedByHarep(facts) ??
     ok('no node is in maintenance or in a rehearsal')
   );
+}
+
+/**
+ * Warns if guests are configured to migrate before a shutdown, but harep keeps their node from being drained.
+ * Scenario: `a-reboot-drains-no-node-while-harep-is-active`.
+ */
+function findMigrationsPreventedByHarep({ master: { repairs } }: CheckFactsOnMaster): Finding | undefined {
+  if (repairs.kind === 'unknown') return undefined;
+
+  const { clusterTags, instances, nowMs } = repairs.value;
+  if (readShutdownMigrationTimeoutMs(clusterTags) === undefined) return undefined;
+
+  const withStorage = instances.map((instance) => ({ ...instance, storage: getStorageKind(instance) }));
+  const [suspension] = listHarepSuspensionCommands(repairs.value, withStorage, nowMs);
+  if (suspension === undefined) return undefined;
+
+  return warning('a shutdown would stop guests instead of migrating them, because harep is active', [
+    ...advise('Before each shutdown, run', suspension),
+    ...advise('To accept this', 'gnt-ha setup --set nodes.on-shutdown=stay'),
+  ]);
 }
 
 function assessSimulations({ master: { readiness } }: CheckFactsOnMaster): Finding {

@@ -17,7 +17,7 @@ import type {
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
 import { adviseWaitForOfflineJob, getStorageKind } from './diagnose.ts';
 import { adviseOnDiskLock } from './disk-locks.ts';
-import { formatRemoveTagsCommand } from './policy.ts';
+import { formatTagCommand } from './policy.ts';
 import { adviseWhileRepairsAreOff } from './repairs-off.ts';
 
 type RepairNodes = RepairFacts['nodes'];
@@ -121,7 +121,7 @@ function adviseOnRepair(
   if (policy.kind === 'suspended') {
     return advise(
       'If the suspension is no longer needed, run',
-      formatRemoveTagsCommand(policy.from, policy.tag),
+      formatTagCommand('remove-tags', policy.from, policy.tag),
     );
   }
   if (state === 'unclear') return advise('Correct that tag.');

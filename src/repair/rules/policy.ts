@@ -114,7 +114,7 @@ function checkTags(
 
   for (const tag of tags) {
     const parsed = parseRepairTag(tag);
-    const removal = formatRemoveTagsCommand(on, tag);
+    const removal = formatTagCommand('remove-tags', on, tag);
 
     if (parsed?.kind === 'unreadable-suspend' || (parsed?.kind === 'unclear' && parsed.about === 'policy')) {
       // Advise adding the correct tag first. Merely removing the malformed one would allow repairs that
@@ -336,7 +336,11 @@ function findHighestPriority(tags: readonly string[], limit = Number.POSITIVE_IN
   return found.length === 0 ? undefined : Math.max(...found);
 }
 
-/** Returns the command that removes the tag from this object. */
-export function formatRemoveTagsCommand({ object, name }: RepairPolicyTagOwner, tag: string): string {
-  return object === 'cluster' ? `gnt-cluster remove-tags ${tag}` : `gnt-${object} remove-tags ${name} ${tag}`;
+/** Returns the command that adds the tag to this object, or removes it. */
+export function formatTagCommand(
+  verb: 'add-tags' | 'remove-tags',
+  { object, name }: RepairPolicyTagOwner,
+  tag: string,
+): string {
+  return object === 'cluster' ? `gnt-cluster ${verb} ${tag}` : `gnt-${object} ${verb} ${name} ${tag}`;
 }

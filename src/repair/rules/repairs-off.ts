@@ -3,11 +3,12 @@
 import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { InstanceRepairPlan, RepairFacts, RepairPolicyTagOwner } from '../facts.ts';
+import type { InstanceRepairPlan, RepairFacts } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
-import { adviseWaitForOfflineJob } from './diagnose.ts';
+import { adviseWaitForOfflineJob, type getStorageKind } from './diagnose.ts';
 import {
   createTagPolicyLookup,
+  formatTagCommand,
   type InheritedTags,
   mayStartRepair,
   permitsRepairType,
@@ -23,10 +24,16 @@ export function findOtherRepairer({
   return areRepairsLeftToHarep(clusterTags) ? 'harep' : 'administrator';
 }
 
-/** Whether harep would fail the instance over after the death of its primary node. */
-export function isFailoverLeftToHarep({ leftTo, state, subject, policy }: InstanceRepairPlan): boolean {
+/**
+ * Whether harep would fail the instance over after the death of its primary node, and the failover could
+ * succeed. It could not, for example, if the surviving DRBD copy is outdated.
+ */
+export function isFailoverLeftToHarep(plan: InstanceRepairPlan): boolean {
+  const { leftTo, state, subject, diagnosis, policy } = plan;
   const isPermitted = policy.kind === 'allowed' && permitsRepairType(policy.type, 'failover');
-  return leftTo === 'harep' && subject.template === 'drbd' && isPermitted && state !== 'failed';
+  const isPossible = subject.template === 'drbd' && state !== 'failed' && diagnosis.kind !== 'blocked';
+
+  return leftTo === 'harep' && isPermitted && isPossible;
 }
 
 /** Whether the next run of harep should repair the instance. harep ignores shared storage and crashed guests. */
@@ -80,24 +87,23 @@ export function adviseWhileRepairsAreOff(
 }
 
 /**
- * Returns the commands that keep harep from repairing these instances, or none if it would not repair them.
- * The nearest tag applies, so suspending the cluster does not stop a policy on a group or an instance.
+ * Returns the commands that keep harep from repairing these instances on a drained node, or none if it would
+ * not repair them at the time `atMs`.
+ *
+ * The nearest tag applies, so suspending the cluster does not stop a policy on a group or an instance. harep
+ * ignores instances on shared storage.
  */
 export function listHarepSuspensionCommands(
   inherited: InheritedTags,
-  instances: readonly TaggedInstance[],
-  nowMs: number,
+  instances: readonly (TaggedInstance & { readonly storage: ReturnType<typeof getStorageKind> })[],
+  atMs: number,
 ): readonly string[] {
   if (!areRepairsLeftToHarep(inherited.clusterTags)) return [];
 
   const commands = instances
-    .map(createTagPolicyLookup(inherited, nowMs))
+    .filter(({ storage }) => storage !== 'shared')
+    .map(createTagPolicyLookup(inherited, atMs))
     .filter((policy) => policy.kind === 'allowed' || policy.kind === 'unclear')
-    .map(({ from }) => formatSuspendCommand(from));
+    .map(({ from }) => formatTagCommand('add-tags', from, `${AUTOREPAIR_PREFIX}suspend`));
   return [...new Set(commands)];
-}
-
-function formatSuspendCommand({ object, name }: RepairPolicyTagOwner): string {
-  const tag = `${AUTOREPAIR_PREFIX}suspend`;
-  return object === 'cluster' ? `gnt-cluster add-tags ${tag}` : `gnt-${object} add-tags ${name} ${tag}`;
 }

@@ -348,6 +348,18 @@ for (const [title, given, rest] of [
   ['harep ignores its storage', {}, {}],
   ['its policy allows no failover', { ...ON_DRBD, tags: [`${P}migrate`] }, {}],
   ['its repair has failed', { ...ON_DRBD, tags: [`${P}result:failover:a:1:failure:7`] }, {}],
+  [
+    'its surviving copy is outdated',
+    {
+      ...ON_DRBD,
+      observed: {
+        state: INSTANCE_STATES.down,
+        mirror: 'behind',
+        badCopies: [{ node: ON_DRBD.secondary, kind: 'outdated', sinceMs: 0 }],
+      },
+    },
+    {},
+  ],
   ['nobody has declared that harep runs', ON_DRBD, { clusterTags: [`${P}failover`, 'ocf:repair:off'] }],
   [
     'the cluster is paused',
