@@ -15,6 +15,8 @@ const machine = scopedMachine();
 it('a failing receiver is no longer a problem as soon as it is removed', async () => {
   const env: Env = {
     ...machine.env,
+    // Root owns all files of the simulated disk.
+    host: { ...machine.env.host, uid: 0 },
     files: makeDisk(() => 0),
     run: async () => ({ kind: 'exited', code: 1, stdout: '', stderr: '', durationMs: 1 }),
   };
