@@ -41,9 +41,12 @@ const CLUSTER: Partial<ClusterDescription> = {
 
 /** Returns the plan for each instance that has one. Each run has its own time. */
 async function decide(world: World, ...words: readonly string[]) {
-  const runs = await Promise.all(
-    (CLUSTER.instances ?? []).map(({ name }) => world.gntHa('why', name, '-o', 'json', ...words)),
-  );
+  // The commands run in turn. Together they could exceed their time limits on a busy machine.
+  const runs = [];
+  for (const { name } of CLUSTER.instances ?? []) {
+    runs.push(await world.gntHa('why', name, '-o', 'json', ...words));
+  }
+
   return runs.flatMap(({ stdout }) => {
     const [answer] = JSON.parse(stdout.replaceAll(/:ID:\d+:/g, ':ID:TIME:'));
     return v.parse(WHY_SHAPE, answer).repair ?? [];

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { readText } from '../docs/project.ts';
 import { filesOf } from './files.ts';
 import { SCENARIOS_FILE } from './run-files.ts';
 import { listStageFiles, listSubjects, STAGES, selectStages } from './stages.ts';
@@ -16,6 +17,15 @@ describe('npm test', () => {
     const staged = new Set(STAGES.flatMap(listStageFiles));
     const forgotten = filesOf('test/**/*.test.ts').filter((file) => !staged.has(file));
     assert.deepEqual(forgotten, []);
+  });
+
+  it('leaves the long scenarios to a stage that .ci/run runs', () => {
+    const lengths = STAGES.filter((stage) => listStageFiles(stage).includes(SCENARIOS_FILE)).map(
+      ({ name, variables }) => `${name}: ${variables?.SCENARIO_LENGTH ?? 'all'}`,
+    );
+
+    assert.deepEqual(lengths, ['unit: short', 'long: long', 'coverage: all']);
+    assert.match(readText('.ci/run'), /^timed npm test -- long$/m);
   });
 
   it('runs the quick unit tests and the scenarios of a subject', () => {

@@ -23,7 +23,13 @@ export interface Stage extends RunOptions {
 const WITH_BINARY = { GANETI_HA_TEST_BINARY: '1' };
 
 export const STAGES: readonly Stage[] = [
-  { name: 'unit', concurrency: 3, isBundled: true, isSourceOnly: true },
+  {
+    name: 'unit',
+    concurrency: 3,
+    isBundled: true,
+    isSourceOnly: true,
+    variables: { SCENARIO_LENGTH: 'short' },
+  },
   // Tests of whole programs mostly wait, so more of them can run than there are CPU cores.
   {
     name: 'programs',
@@ -48,6 +54,16 @@ export const STAGES: readonly Stage[] = [
     lane: 'lab',
     concurrency: 1,
     needs: 'lab',
+  },
+  // A quarter of the scenarios need half of the simulator's time. They have their own step in `.ci/run`.
+  {
+    name: 'long',
+    patterns: [SCENARIOS_FILE, 'test/simulator/tests/check-at-size.test.ts'],
+    concurrency: 3,
+    isBundled: true,
+    isLong: true,
+    isSourceOnly: true,
+    variables: { SCENARIO_LENGTH: 'long' },
   },
   // Slow files take more than ten seconds: they wait for timeouts, check thousands of random cases, or prove
   // that other tests can fail.
@@ -96,6 +112,9 @@ function createSubjectStage(subject: string): Stage {
 export function listStageFiles({ name, patterns }: Stage): string[] {
   if (patterns === undefined) {
     const claimed = new Set(filesOf(...STAGES.flatMap((stage) => stage.patterns ?? [])));
+
+    // The stages `unit` and `long` share the scenarios.
+    claimed.delete(SCENARIOS_FILE);
     return filesOf('test/**/*.test.ts').filter((file) => !claimed.has(file));
   }
 

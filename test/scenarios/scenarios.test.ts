@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, describe, it } from 'node:test';
 import { Worker } from 'node:worker_threads';
+import { getScenarioDurationMs, type Scenario } from '../simulator/scenario/scenario.ts';
 import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { listScenarios } from './files.ts';
 import { assertOutcome, type ScenarioRun } from './run.ts';
@@ -14,6 +15,16 @@ const IS_UPDATE = process.env.UPDATE_GOLDEN === '1';
 
 /** The only folder whose scenarios run. `npm test -- SUBJECT` sets the variable. */
 const SUBJECT = process.env.SCENARIO_SUBJECT;
+
+/** Whether only the `short` or only the `long` scenarios run. Without the variable, both do. */
+const LENGTH = process.env.SCENARIO_LENGTH;
+
+/** The most simulated time of a short scenario. */
+const MAX_SHORT_MS = 6 * 60_000;
+
+function classifyLength(scenario: Scenario): 'short' | 'long' {
+  return getScenarioDurationMs(scenario) > MAX_SHORT_MS ? 'long' : 'short';
+}
 
 // `npm test` spreads the scenarios over its processes: see `writeBundles`. Only one of them may write logs.
 const query = new URL(import.meta.url).searchParams;
@@ -30,6 +41,7 @@ const BAD_OUTPUT =
 
 const own = scenarios
   .filter(({ subject }) => SUBJECT === undefined || subject === SUBJECT)
+  .filter(({ file }) => LENGTH === undefined || classifyLength(file.scenario) === LENGTH)
   .filter((_, position) => position % parts === part);
 
 /** The simulator makes much short-lived garbage. This saves a tenth of its time. */

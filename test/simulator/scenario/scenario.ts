@@ -260,6 +260,12 @@ async function waitForStart(
   }
 }
 
+/** Returns the simulated time from the beginning of the scenario to its end. */
+export function getScenarioDurationMs({ commands }: Scenario): number {
+  const end = commands.find(({ verb }) => verb === 'end');
+  return end?.atMs ?? (commands.at(-1)?.atMs ?? 0) + AFTER_LAST_COMMAND_MS;
+}
+
 /**
  * Runs a scenario from beginning to end. The callback is called when the cluster has started, before the first
  * command. Throws ScenarioError if a command is wrong.
@@ -274,18 +280,14 @@ export async function runScenario(
   logEventLogs(world);
   onStarted(simCluster);
 
-  let endMs: number | undefined;
   for (const command of scenario.commands) {
     await world.runUntil(beganMs + command.atMs);
-    if (command.verb === 'end') {
-      endMs = command.atMs;
-      break;
-    }
+    if (command.verb === 'end') break;
+
     runCommand(simCluster, command, scenario.file ?? 'commands');
   }
 
-  const lastCommandMs = scenario.commands.at(-1)?.atMs ?? 0;
-  await world.runUntil(beganMs + (endMs ?? lastCommandMs + AFTER_LAST_COMMAND_MS));
+  await world.runUntil(beganMs + getScenarioDurationMs(scenario));
 
   const text = formatLog(world.lines, beganMs) + describeFinalState(simCluster);
   // Reading the health takes simulated time. A random scenario has no file, and its checks read the health
