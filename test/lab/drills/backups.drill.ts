@@ -1,7 +1,7 @@
 // Several guests on real DRBD: a backup that locks all nodes, and failovers side by side.
 
 import assert from 'node:assert/strict';
-import { setExportSeconds } from '../backups.ts';
+import { EXPORTS, setExportSeconds, submitBackup, waitForBackupData } from '../backups.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -22,12 +22,6 @@ const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true }
 /** Source: luxidJobqueuePollInterval in Constants.hs. */
 const LUXID_POLL_SECONDS = 307;
 
-const EXPORTS = '/var/lib/ganeti/export';
-
-async function submitBackup(lab: Lab, master: string, name: string): Promise<void> {
-  await lab.exec(master, `gnt-backup export --submit --long-sleep -n ${master} ${name}`);
-}
-
 async function waitForBackups(lab: Lab, host: string, wanted: readonly string[]): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
     const { stdout } = await lab.exec(host, ['ls', EXPORTS]);
@@ -38,12 +32,6 @@ async function waitForBackups(lab: Lab, host: string, wanted: readonly string[])
 
 const ARCHIVE = fullName('archive');
 const SHOP = fullName('shop');
-
-/** Before its transfer has begun, Ganeti gives an export up by itself. */
-async function waitForBackupData(lab: Lab, host: string): Promise<void> {
-  const findData = () => lab.exec(host, `find ${EXPORTS}/${SHOP}.new -type f -size +0`, { check: false });
-  await lab.waitFor('data in the new backup', async () => (await findData()).stdout !== '', 120_000, 1_000);
-}
 
 drill(
   'a backup holds up neither a crashed guest nor a failover',
@@ -162,7 +150,7 @@ for (const [who, moveRole] of Object.entries(ROLE_MOVES)) {
       const { lab, client, master, third } = scene;
       await setExportSeconds(lab, third, 900);
       await submitBackup(lab, master, 'shop');
-      await waitForBackupData(lab, master);
+      await waitForBackupData(lab, master, 'shop');
       const findJob = () => lab.exec(master, ['pgrep', '--full', 'jqueue/exec[.]py'], { check: false });
       assert.equal((await findJob()).code, 0);
       await moveRole(scene);
@@ -190,7 +178,7 @@ drill(
   async ({ lab, client, master, third }) => {
     await setExportSeconds(lab, third, 900);
     await submitBackup(lab, master, 'shop');
-    await waitForBackupData(lab, master);
+    await waitForBackupData(lab, master, 'shop');
     await lab.kill(third);
     assert.notEqual(await client.waitUntilHeard('shop'), third);
     await lab.waitFor(

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { readText } from '../../docs/project.ts';
-import { setExportSeconds } from '../backups.ts';
+import { setExportSeconds, submitBackup, waitForBackupData } from '../backups.ts';
 import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { queryLuxid } from '../luxi.ts';
@@ -61,6 +61,15 @@ async function assertOnlyHarepRepaired(lab: Lab): Promise<void> {
   assert.deepEqual(listFrom(/gnt-ha|maintd|ocf/), []);
 }
 
+/** Asserts that `gnt-cluster verify` lists the volume that harep has left on this host, as the manual says. */
+async function assertOldVolumesAreListed(lab: Lab, host: string): Promise<void> {
+  const { stdout } = await lab.exec(await masterOf(lab), ['gnt-cluster', 'verify'], {
+    check: false,
+    timeoutMs: 180_000,
+  });
+  assert.match(stdout, new RegExp(`node ${fullName(host)}: volume \\S+_data is unknown`));
+}
+
 const HEALTHY = /1 running; 1 left to harep/;
 
 const DEATHS = [
@@ -95,6 +104,7 @@ for (const [snippet, role, title] of DEATHS) {
       await waitForHealth(lab, 0, HEALTHY);
       await assertTwoCopies(scene, 'db');
       await assertOnlyHarepRepaired(lab);
+      await assertOldVolumesAreListed(lab, victim);
       t.diagnostic(await runOnMaster(lab, 'gnt-ha', 'report'));
 
       return { fenced: [victim], offlined: [victim], isLabSpent: true };
@@ -116,9 +126,8 @@ backupDrill('a backup is ended, so that the dead node goes offline and harep can
     await lab.exec(master, readRecipe('pcs'), { timeoutMs: 300_000 });
 
     for (const host of lab.hosts) await setExportSeconds(lab, host, 900);
-    await lab.exec(master, `gnt-backup export --submit --long-sleep -n ${master} archive`);
-    const findData = () => lab.exec(master, 'find /var/lib/ganeti/export -type f -size +0 | grep -q .');
-    await lab.waitFor('data in the backup', findData, 180_000, 1_000);
+    await submitBackup(lab, master, 'archive');
+    await waitForBackupData(lab, master, 'archive');
 
     await lab.kill(third);
     await waitForStatus(lab, /GNH417 .*archive/);
