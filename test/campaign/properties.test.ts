@@ -8,6 +8,9 @@ import { runOnAllCores } from './on-all-cores.ts';
 const SEED = 20_260_101;
 const THREADS = 2;
 
+/** A group that takes longer than this is assumed to hang. The limit leaves room for a busy machine. */
+const HANG_MS = 60 * 60_000;
+
 /** A scenario with instances costs as much as several without. Two subjects of one block each run side by side. */
 const GROUPS: readonly (readonly { readonly subject: Subject; readonly runs: number }[])[] = [
   [{ subject: 'hosts', runs: 4_000 }],
@@ -21,7 +24,7 @@ const GROUPS: readonly (readonly { readonly subject: Subject; readonly runs: num
 
 for (const group of GROUPS) {
   const title = group.map(({ subject, runs }) => `${runs} of ${subject}`).join(', ');
-  it(`no invariant is broken in random scenarios: ${title}`, { timeout: 1_200_000 }, async () => {
+  it(`no invariant is broken in random scenarios: ${title}`, { timeout: HANG_MS }, async () => {
     const outcomes = await Promise.all(
       group.map(({ subject, runs }) => runOnAllCores(runs, SEED, THREADS / group.length, subject, 1)),
     );

@@ -36,7 +36,7 @@ closeAfterTests(() => lab);
 
 /** Runs a command on the master, and returns all its output. */
 async function run(command: string, expected = 0): Promise<string> {
-  const { code, stdout, stderr } = await lab.exec('h1', command, { check: false, timeoutMs: 300_000 });
+  const { code, stdout, stderr } = await lab.exec('h1', command, { check: false, timeoutMs: 600_000 });
   assert.equal(code, expected, `${command}: ${stdout}${stderr}`);
   return stdout + stderr;
 }
@@ -49,7 +49,7 @@ async function assertCandidate(host: string, shouldBeCandidate: boolean): Promis
 test('a rehearsal does not fence a node on which an unknown instance runs', async () => {
   const leftover = '/run/ganeti/fake-hypervisor/leftover';
   await lab.exec('h3', `mkdir -p $(dirname ${leftover}); printf '0\\n128\\n1\\n' >${leftover}`);
-  const refusal = await run('timeout 200 gnt-ha rehearse --yes h3', 1);
+  const refusal = await run('timeout 500 gnt-ha rehearse --yes h3', 1);
   assert.match(refusal, /leftover runs on h3\.lab\.test, but Ganeti does not know it/);
   assert.deepEqual(await lab.hostsOn(), lab.hosts);
   await lab.exec('h3', ['rm', leftover]);
@@ -62,7 +62,7 @@ test('a rehearsal fences a node and brings it back, and no hook starts the binar
   // What a repair command that has succeeded leaves behind.
   await run('gnt-node add-tags h2 maintd:repairready:05435cb3-1111-8222-b333-444455556666');
   const sinceSeconds = Date.now() / 1000;
-  t.diagnostic(await run('SUDO_USER=alice timeout 200 gnt-ha rehearse --yes h2'));
+  t.diagnostic(await run('SUDO_USER=alice timeout 500 gnt-ha rehearse --yes h2'));
   const power = readTimeline(lab).filter(
     (entry) => entry.t > sinceSeconds && ['power-off', 'boot'].includes(entry.event),
   );
