@@ -2,37 +2,21 @@
 
 import assert from 'node:assert/strict';
 import { Reason } from '../../../src/problems/codes.ts';
-import { masterOf } from '../instances.ts';
-import { type Lab, NotYet } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { fullName, shortName } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { AS_ADMINISTRATOR, runCeph, waitForCeph } from '../storage/ceph/ceph.ts';
 import { waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
-import { readTimeline } from '../timeline.ts';
-import { bootAndReadmit, waitUntilHealthy } from './drill-lab.ts';
-import {
-  assertNeverRestarted,
-  type GuestDrillContext,
-  guestDrillsOn,
-  type HostRoles,
-  type Placement,
-  waitForStatus,
-  waitUntilSettled,
-} from './guest-drills.ts';
+import { bothOn, cephDrills } from './ceph-drills.ts';
+import { bootAndReadmit } from './drill-lab.ts';
+import { type GuestDrillContext, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 import { killAsPredicted, readStatus, runHaCheck } from './setup-assertions.ts';
 import { runStep } from './steps.ts';
 
-// When the target of a migration opens the image, the kernel on the source may need ten seconds to get the lock
-// back (drivers/block/rbd.c, rbd_acquire_lock). Ganeti aborts a migration that is ready to end during that stall.
-const { drill } = guestDrillsOn({ hasSlowMigrations: true, storage: 'ceph' });
+const { drill } = cephDrills();
 
 const RECOVERY_MS = 300_000;
-
-/** Places one guest with each kind of access that the template rbd has. */
-function bothOn(on: keyof HostRoles): Placement {
-  return { kernel: { on, access: 'kernelspace' }, user: { on, access: 'userspace' } };
-}
 
 drill(
   'a guest on DRBD fails over while the pool of a more important guest hangs',
@@ -111,36 +95,6 @@ drill('a node and then the master die on Ceph, with both kinds of access', bothO
   return { fenced: [third, master], offlined: [third, master] };
 });
 
-drill(
-  'a rolling reboot waits until Ceph has recovered from the last node',
-  bothOn('third'),
-  async ({ lab, t, client, master, mark }) => {
-    const listBoots = () =>
-      readTimeline(lab)
-        .filter((event) => event.t > mark.since && event.event === 'boot')
-        .map(({ host }) => host);
-
-    // The OSD of the first node cannot return while this flag is set, as in a long recovery.
-    await runCeph(lab, ['osd', 'set', 'noup']);
-    const rolling = 'gnt-ha maintenance --rolling -- systemctl reboot';
-    await runStep(lab, master, `setsid -f ${rolling} >${FIRST_ROLLING_LOG} 2>&1 </dev/null`);
-    await waitForRollingLog(lab, /Ceph can spare.*waiting: Ceph cannot spare/s);
-
-    await client.waitUntilHeard('kernel');
-    await client.waitUntilHeard('user');
-    assert.equal(listBoots().length, 1, 'reboots while an OSD is down');
-
-    await runCeph(lab, ['osd', 'unset', 'noup']);
-    t.diagnostic(await waitForRollingLog(lab, /All nodes are done/));
-    await waitUntilHealthy(lab);
-
-    assert.deepEqual(listBoots().toSorted(), lab.hosts);
-    assertNeverRestarted(client, 'kernel');
-    assertNeverRestarted(client, 'user');
-    return {};
-  },
-);
-
 /** Kills the host of both guests, waits until they write where check has predicted, and brings it back. */
 async function surviveDeath({ lab, client }: GuestDrillContext, victim: string): Promise<void> {
   await waitForPrediction(lab, victim, { kernel: 'protected', user: 'protected' });
@@ -186,16 +140,4 @@ async function restartGuestWithoutWrites({ lab, client, master }: GuestDrillCont
     return problems.every(({ code }) => code !== Reason.diskRequestsFail);
   };
   await lab.waitFor('the end of the failing requests', isCured, 90_000, 3_000);
-}
-
-/** The output of the rolling reboot on the first master. The next master continues in its own log. */
-const FIRST_ROLLING_LOG = '/lab-pool/rolling.log';
-
-async function waitForRollingLog(lab: Lab, wanted: RegExp): Promise<string> {
-  const ask = async (): Promise<string | NotYet> => {
-    const read = ['cat', FIRST_ROLLING_LOG, '/var/log/ganeti-ha/rolling.log'];
-    const { stdout } = await lab.exec(await masterOf(lab), read, { check: false });
-    return wanted.test(stdout) ? stdout : new NotYet(stdout);
-  };
-  return await lab.waitFor(`${wanted} in the log of the rolling reboot`, ask, 900_000, 3_000);
 }
