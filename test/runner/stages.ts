@@ -55,7 +55,7 @@ export const STAGES: readonly Stage[] = [
     concurrency: 1,
     needs: 'lab',
   },
-  // A quarter of the scenarios need half of the simulator's time. They have their own step in `.ci/run`.
+  // Long scenarios and a cluster of 32 nodes would make `npm test` too slow, so `.ci/run` runs them separately.
   {
     name: 'long',
     patterns: [SCENARIOS_FILE, 'test/simulator/tests/check-at-size.test.ts'],

@@ -5,7 +5,8 @@ import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
-import { adviseWaitForOfflineJob, type getStorageKind } from './diagnose.ts';
+import type { StorageKind } from './decision-table.ts';
+import { adviseWaitForOfflineJob } from './diagnose.ts';
 import {
   createTagPolicyLookup,
   formatTagCommand,
@@ -95,7 +96,7 @@ export function adviseWhileRepairsAreOff(
  */
 export function listHarepSuspensionCommands(
   inherited: InheritedTags,
-  instances: readonly (TaggedInstance & { readonly storage: ReturnType<typeof getStorageKind> })[],
+  instances: readonly (TaggedInstance & { readonly storage: StorageKind | undefined })[],
   atMs: number,
 ): readonly string[] {
   if (!areRepairsLeftToHarep(inherited.clusterTags)) return [];

@@ -11,6 +11,6 @@ export function cephDrills(): ReturnType<typeof guestDrillsOn> {
 }
 
 /** Places one guest with each kind of access that the template rbd has. */
-export function bothOn(on: keyof HostRoles): Placement {
+export function bothCephGuestsOn(on: keyof HostRoles): Placement {
   return { kernel: { on, access: 'kernelspace' }, user: { on, access: 'userspace' } };
 }

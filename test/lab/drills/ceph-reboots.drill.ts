@@ -5,7 +5,7 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { runCeph } from '../storage/ceph/ceph.ts';
 import { readTimeline } from '../timeline.ts';
-import { bothOn, cephDrills } from './ceph-drills.ts';
+import { bothCephGuestsOn, cephDrills } from './ceph-drills.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted } from './guest-drills.ts';
 import { runStep } from './steps.ts';
@@ -26,7 +26,7 @@ async function waitForRollingLog(lab: Lab, wanted: RegExp): Promise<string> {
 
 drill(
   'a rolling reboot waits until Ceph has recovered from the last node',
-  bothOn('third'),
+  bothCephGuestsOn('third'),
   async ({ lab, t, client, master, mark }) => {
     const listBoots = () =>
       readTimeline(lab)

@@ -8,7 +8,7 @@ import { runsOn } from '../running.ts';
 import { AS_ADMINISTRATOR, runCeph, waitForCeph } from '../storage/ceph/ceph.ts';
 import { waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
-import { bothOn, cephDrills } from './ceph-drills.ts';
+import { bothCephGuestsOn, cephDrills } from './ceph-drills.ts';
 import { bootAndReadmit } from './drill-lab.ts';
 import { type GuestDrillContext, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 import { killAsPredicted, readStatus, runHaCheck } from './setup-assertions.ts';
@@ -47,7 +47,7 @@ drill(
 
 drill(
   'a weak key keeps guests down or without writes, and the advice of check cures it',
-  { ...bothOn('third'), ext: { on: 'third', access: 'ext' } },
+  { ...bothCephGuestsOn('third'), ext: { on: 'third', access: 'ext' } },
   async (scene) => {
     const { lab, t, client, master, third } = scene;
     await setCapabilities(lab, { mon: 'allow r', osd: 'allow rwx pool=rbd' });
@@ -83,17 +83,21 @@ drill(
 );
 
 // `runHaCheck` asks h1, so the drills that move the master come last.
-drill('a node and then the master die on Ceph, with both kinds of access', bothOn('third'), async (scene) => {
-  const { lab, master, third } = scene;
-  await surviveDeath(scene, third);
+drill(
+  'a node and then the master die on Ceph, with both kinds of access',
+  bothCephGuestsOn('third'),
+  async (scene) => {
+    const { lab, master, third } = scene;
+    await surviveDeath(scene, third);
 
-  for (const name of ['kernel', 'user'].filter((guest) => !runsOn(lab, guest).includes(master))) {
-    await runStep(lab, master, `gnt-instance migrate -f -n ${master} ${name}`);
-  }
-  await surviveDeath(scene, master);
+    for (const name of ['kernel', 'user'].filter((guest) => !runsOn(lab, guest).includes(master))) {
+      await runStep(lab, master, `gnt-instance migrate -f -n ${master} ${name}`);
+    }
+    await surviveDeath(scene, master);
 
-  return { fenced: [third, master], offlined: [third, master] };
-});
+    return { fenced: [third, master], offlined: [third, master] };
+  },
+);
 
 /** Kills the host of both guests, waits until they write where check has predicted, and brings it back. */
 async function surviveDeath({ lab, client }: GuestDrillContext, victim: string): Promise<void> {
