@@ -14,13 +14,25 @@ import { stripElf } from './strip-elf.ts';
 const EXEC_ARGV: readonly string[] = ['--openssl-config=/dev/null', '--disable-sigusr1'];
 
 /**
+ * A script that runs Node once with a fixed random seed, and replaces itself with the real executable.
+ *
+ * V8's code cache depends on the seed, so two builds of the same sources would otherwise differ. pkg accepts no
+ * options for Node, and uses a single path both to generate the cache and, afterwards, as the base of the binary.
+ * The finished binary still chooses a random seed at each start.
+ */
+const NODE_WITH_FIXED_SEED = `#!/bin/sh
+mv "$0.real" "$0" && exec "$0" --random-seed=1 "$@"
+`;
+
+/**
  * Builds the standalone binary from Node's own executable and the bundle. `bundled` must be directly in `work`, a
  * folder for temporary files. `output` is incomplete while pkg writes it, so callers should rename it afterwards.
  */
 export async function makeBinary(bundled: string, work: string, output: string): Promise<void> {
   const base = join(work, 'node');
-  writeFileSync(base, stripElf(readFileSync(process.execPath)));
-  chmodSync(base, 0o755);
+  writeFileSync(`${base}.real`, stripElf(readFileSync(process.execPath)), { mode: 0o755 });
+  writeFileSync(base, NODE_WITH_FIXED_SEED, { mode: 0o755 });
+
   // pkg runs in a temporary folder below TMPDIR. With this TMPDIR and a relative `main`, the binary contains no path
   // of the build machine. Otherwise stack traces would show such paths, and two builds would differ.
   const temporary = join(work, 'pkg');
