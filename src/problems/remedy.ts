@@ -31,6 +31,11 @@ export function advise(text: string, command?: string, host?: string): Remedy {
   return [host === undefined ? { text, command } : { text, command, host }];
 }
 
+/** Returns a remedy with one step for each command, all of which must run. `text` introduces the first. */
+export function adviseCommands(text: string, commands: readonly string[]): Remedy {
+  return commands.flatMap((command, index) => advise(index === 0 ? text : 'Also run', command));
+}
+
 /** Returns a copy of the remedy in which `change` has been applied to every text, command and host. */
 export function transformRemedyTexts(remedy: Remedy, change: (text: string) => string): Remedy {
   return remedy.flatMap(({ text, command, host }) =>

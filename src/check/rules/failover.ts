@@ -7,7 +7,7 @@ import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { hasUnacceptedFailoverRisk } from '../../health/rules/instances.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
-import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
+import { advise, adviseCommands, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import { getStorageKind } from '../../repair/rules/diagnose.ts';
 import { lacksFailoverPolicy, readRepairPolicyFromTags } from '../../repair/rules/policy.ts';
@@ -282,18 +282,26 @@ function assessMaintenance(facts: CheckFactsOnMaster): Finding {
  * Warns if guests are configured to migrate before a shutdown, but harep keeps their node from being drained.
  * Scenario: `a-reboot-drains-no-node-while-harep-is-active`.
  */
-function findMigrationsPreventedByHarep({ master: { repairs } }: CheckFactsOnMaster): Finding | undefined {
-  if (repairs.kind === 'unknown') return undefined;
+function findMigrationsPreventedByHarep({ snapshot, master }: CheckFactsOnMaster): Finding | undefined {
+  const { clusterTags } = snapshot.ssconf;
+  const migratesBeforeShutdown = readShutdownMigrationTimeoutMs(clusterTags) !== undefined;
+  if (!migratesBeforeShutdown || !areRepairsLeftToHarep(clusterTags)) return undefined;
 
-  const { clusterTags, instances, nowMs } = repairs.value;
-  if (readShutdownMigrationTimeoutMs(clusterTags) === undefined) return undefined;
+  const { repairs } = master;
+  if (repairs.kind === 'unknown') {
+    return unknown(
+      'it is not known whether harep would keep guests from migrating before a shutdown',
+      advise('See the check "instances"'),
+    );
+  }
 
+  const { instances, nowMs } = repairs.value;
   const withStorage = instances.map((instance) => ({ ...instance, storage: getStorageKind(instance) }));
-  const [suspension] = listHarepSuspensionCommands(repairs.value, withStorage, nowMs);
-  if (suspension === undefined) return undefined;
+  const suspensions = listHarepSuspensionCommands(repairs.value, withStorage, nowMs);
+  if (suspensions.length === 0) return undefined;
 
   return warning('a shutdown would stop guests instead of migrating them, because harep is active', [
-    ...advise('Before each shutdown, run', suspension),
+    ...adviseCommands('Before each shutdown, run', suspensions),
     ...advise('To accept this', 'gnt-ha setup --set nodes.on-shutdown=stay'),
   ]);
 }

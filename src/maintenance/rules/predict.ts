@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, type Failure, failure } from '../../env/attempt.ts';
 import { placeInstances } from '../../placement/rules/place.ts';
-import { advise, formatWithRemedy } from '../../problems/remedy.ts';
+import { adviseCommands, formatWithRemedy } from '../../problems/remedy.ts';
 import { FENCING_REHEARSAL_TAG, MAINTENANCE_TAG } from '../../state/maintenance-tags.ts';
 import type { InstanceMove, MaintenanceFacts, NodeUnderMaintenance } from './facts.ts';
 import { explainWhyInstanceCannotMigrate, listMigrationRequests } from './moves.ts';
@@ -47,9 +47,7 @@ export function predictNodeEvacuation(
 export function checkHarepIsSuspended({ harepSuspensions = [] }: MaintenanceFacts): Attempt {
   if (harepSuspensions.length === 0) return DONE;
 
-  const remedy = harepSuspensions.flatMap((command, index) =>
-    advise(index === 0 ? 'To suspend harep until you remove the tag' : 'Also run', command),
-  );
+  const remedy = adviseCommands('To suspend harep until you remove the tag', harepSuspensions);
 
   return failure(
     formatWithRemedy(

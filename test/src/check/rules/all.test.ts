@@ -1194,3 +1194,40 @@ describe('a candidate with an old configuration', () => {
     assert.doesNotMatch(assess(silent), /redist-conf/);
   });
 });
+
+describe('the check of migrations before a shutdown, beside harep', () => {
+  const clusterTags = [
+    `${P}failover`,
+    'ocf:repair:off',
+    'ocf:check:accept:harep',
+    'ocf:node-offline:on-shutdown:migrate',
+  ];
+
+  function checkMaintenance(repairs: MasterOnlyFacts['repairs']) {
+    const snapshot = { ...HEALTHY.snapshot, ssconf: { ...HEALTHY.snapshot.ssconf, clusterTags } };
+    const { results } = evaluateChecks({ ...HEALTHY, snapshot, ...master({ repairs }) });
+    return results.find(({ id }) => id === 'maintenance') ?? assert.fail('no finding');
+  }
+
+  it('names a suspension for each policy that harep would obey', () => {
+    const instances = [
+      repairInstance('db', { template: 'drbd', tags: [] }),
+      repairInstance('web', { template: 'drbd', tags: [`${P}failover`] }),
+    ];
+
+    const { remedy } = checkMaintenance(known(clusterOf(instances, { clusterTags })));
+
+    assert.deepEqual(
+      remedy.map(({ command }) => command),
+      [
+        `gnt-cluster add-tags ${P}suspend`,
+        `gnt-instance add-tags web ${P}suspend`,
+        'gnt-ha setup --set nodes.on-shutdown=stay',
+      ],
+    );
+  });
+
+  it('is unknown if the policies could not be read', () => {
+    assert.equal(checkMaintenance({ kind: 'unknown', message: 'luxid does not answer' }).status, 'unknown');
+  });
+});
