@@ -18,6 +18,16 @@ const { drill } = cephDrills();
 
 const RECOVERY_MS = 300_000;
 
+// This drill comes first because it needs a new guest, which writes next to the sector that the target reads
+// when it starts. It fails if the lab serves that part of the disk from an outdated cache.
+drill('a live migration with kernel access loses no write', { kernel: 'second' }, async (scene) => {
+  const { lab, client, master, third } = scene;
+
+  await runStep(lab, master, `gnt-instance migrate -f -n ${third} kernel`);
+  await client.waitUntilHeard('kernel', { on: third });
+  return { fenced: [], offlined: [] };
+});
+
 drill(
   'a guest on DRBD fails over while the pool of a more important guest hangs',
   { kernel: 'third', db: ['third', 'second'] },

@@ -29,8 +29,18 @@ modprobe dm_mod
 modprobe dm_snapshot
 modprobe drbd usermode_helper=/usr/lib/lab-storage/kernel-helper.sh
 vgchange -ay xenvg || vgcreate xenvg /dev/ubda
-# A device is open as long as QEMU is connected. So DRBD refuses what it would refuse below a local QEMU.
+
 # QEMU flushes a local device only after a write, but NBD at every exit (block/io.c, bdrv_co_flush), which would hang
-# on a suspended migration target. The filter therefore makes each write durable, and ignores the flushes.
-nbdkit --ipaddr 169.254.0.2 --threads 1 --filter=fua file dir=/dev fuamode=force
+# on a suspended migration target. The fua filter therefore makes each write durable, and ignores the flushes.
+durable_writes=(fuamode=force)
+
+# At the end of a migration, QEMU drops the target's page cache of a local device (block/file-posix.c,
+# raw_co_invalidate_cache), which it cannot do over NBD. The target reads the first sector while the source still
+# writes, so that read must cache nothing beyond its page: no readahead, and not the 64 KiB that RBD prefers.
+# Otherwise the target's first write would restore outdated neighboring sectors.
+exact_reads=(fadvise=random blocksize-minimum=512 blocksize-preferred=4096)
+
+# A device is open as long as QEMU is connected, so DRBD refuses what it would refuse below a local QEMU.
+nbdkit --ipaddr 169.254.0.2 --threads 1 --filter=blocksize-policy --filter=fua \
+  file dir=/dev "${durable_writes[@]}" "${exact_reads[@]}"
 exec python3 -IS /usr/lib/lab-storage/serve.py
