@@ -14,7 +14,7 @@ const pathOf = (name: string): string => join(import.meta.dirname, name);
 
 describe('the campaign catches', { concurrency: 2 }, () => {
   for (const { name, invariant, sentence } of VARIANTS) {
-    it(`a violation of invariant ${invariant}: ${sentence}`, { timeout: 1_800_000 }, async () => {
+    it(`a violation of invariant ${invariant}: ${sentence}`, { timeout: 1_800_000 }, async ({ signal }) => {
       const args = [
         '--import',
         pathOf('redirect.ts'),
@@ -24,7 +24,9 @@ describe('the campaign catches', { concurrency: 2 }, () => {
         String(SEED),
       ];
       const env = { ...process.env, BROKEN_VARIANT: name };
-      const { stdout } = await promisify(execFile)(process.execPath, args, { env }).catch((error) => error);
+      const { stdout } = await promisify(execFile)(process.execPath, args, { env, signal }).catch(
+        (error) => error,
+      );
       assert.match(String(stdout), /^schedule \d+: /);
     });
   }

@@ -262,7 +262,12 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 9,
     message: 'two guests have written',
     sentence: 'an administrator can start a guest that runs elsewhere',
-    subject: 'life',
+    // Only one random schedule in several hundred has a failover from a running node that is marked offline.
+    schedule: {
+      cluster: '{"hosts":3,"instances":[{"name":"a1","template":"sharedfile","primary":"h2"}]}\n',
+      commands:
+        '10s stop-cluster h2\n+20s stop-daemon h2 noded\n+20s set-offline h2\n+5s fail-over-instance a1\n+60s end\n',
+    },
   },
   {
     name: 'fences-at-once',
@@ -315,10 +320,11 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 8,
     message: 'gets empty disks while h3 has a good copy',
     sentence: 'a reinstallation uses a snapshot from before the node rejoined',
-    // h3 comes back within the minute that a reinstallation waits for it.
+    // h3 comes back within the minute that a reinstallation waits for it. Without `on-return:offline`, the wait
+    // would be longer, and the node agent would readmit h3 in time.
     schedule: {
       cluster:
-        '{"hosts":5,"tags":["ganeti:watcher:autorepair:reinstall"],"instances":[{"name":"a1","template":"plain","primary":"h3"}]}\n',
+        '{"hosts":5,"tags":["ganeti:watcher:autorepair:reinstall","ocf:node-offline:on-return:offline"],"instances":[{"name":"a1","template":"plain","primary":"h3"}]}\n',
       commands: '+10s power-off h3\n+33s power-on h3\n+60s end\n',
     },
   },
