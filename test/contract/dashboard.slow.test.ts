@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { PANELS } from '../../packaging/docs/dashboard.ts';
 import { formatMetrics } from '../../src/monitoring/metrics.ts';
+import { packageLayer } from '../lab/layer/build.ts';
 import { runInLayer } from '../lab/layer/in-layer.ts';
 import { CLUSTERS } from './monitoring/clusters.ts';
 import { needsRoot } from './needs-root.ts';
@@ -58,6 +59,10 @@ async function writeMetrics(folder: string): Promise<void> {
 const TIMEOUT_MS = 300_000;
 
 async function askPrometheus(): Promise<void> {
+  // The first build of the layer can take longer than the metrics stay fresh.
+  const tools = ['prometheus'];
+  await packageLayer(tools);
+
   using folder = mkdtempDisposableSync(join(tmpdir(), 'dashboard-'));
   await writeMetrics(folder.path);
   const templates = [ALERTS, ...PANELS.flatMap(({ targets }) => targets.map(({ expr }) => expr))];
@@ -66,7 +71,7 @@ async function askPrometheus(): Promise<void> {
   );
   const { stdout } = await runInLayer(['sh', '/project/test/contract/monitoring/ask-prometheus.sh'], {
     agents: false,
-    tools: ['prometheus'],
+    tools,
     binds: [{ source: folder.path, target: '/data' }],
     input: `${queries.join('\n')}\n`,
     timeoutMs: TIMEOUT_MS,

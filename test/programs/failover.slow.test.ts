@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
+import { GANETI_DEFAULTS_BLOCK } from '../../src/master/defaults.ts';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { votesFor } from './monitor-states.ts';
@@ -155,7 +156,7 @@ describe("the setting to start daemons without Ganeti's vote", { concurrency: 3 
       await world.confd('h1', { master: 'h2.lab.test' });
       await world.run(agent, 'monitor');
       assert.equal(isNoVoting(world), false);
-      assert.equal(world.read(DEFAULTS), OWN);
+      assert.equal(world.read(DEFAULTS), OWN + GANETI_DEFAULTS_BLOCK);
     });
   }
 
@@ -175,7 +176,11 @@ describe("the setting to start daemons without Ganeti's vote", { concurrency: 3 
     assert.match(run.stderr, /GNH365 .*EISDIR/);
     const later = await monitor(world);
     assertExit(later, 190);
-    assert.match(later.stderr, /GNH365 .*1 of 2 nodes are up.*EISDIR/);
+    assert.match(later.stderr, /GNH365 \/etc\/default\/ganeti lacks the lines of ganeti-ha .*EISDIR/);
+    assert.match(
+      world.read('/run/ganeti-ha/problems/own-ganeti-node.json') ?? '',
+      /1 of 2 nodes are up.*EISDIR/,
+    );
   });
 });
 

@@ -39,8 +39,10 @@ async function rejoined(world: World): Promise<{ luxid: LuxidServer; noded: Node
   return { luxid, noded };
 }
 
-/** Just after a change of the membership each monitor looks again. */
-function ageMembership(world: World): void {
+/** Removes the reasons for which each monitor would look again: a silent noded, and a recent membership change. */
+async function settleMaster(world: World): Promise<void> {
+  await world.noded(world.me);
+
   const earlier = new Date(Date.now() - 60_000);
   utimesSync(`${world.root}/var/lib/corosync/ringid_1`, earlier, earlier);
 }
@@ -74,7 +76,7 @@ const CONDITIONS = '/run/ganeti-ha/conditions.json';
 describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => {
   inWorld('stays offline by default, and is reported without asking luxid', {}, async (world) => {
     const { luxid } = await rejoined(world);
-    ageMembership(world);
+    await settleMaster(world);
     const run = await monitor(world);
     assertExit(run, 190);
     assert.match(
@@ -185,7 +187,8 @@ describe('the second monitor in an unchanged cluster', () => {
     { tags: ['ocf:node-offline:on-return:readmit'] },
     async (world) => {
       world.put('/var/lib/pacemaker/cib/cib.xml', '<cib><configuration><nodes/></configuration></cib>');
-      ageMembership(world);
+      for (const node of world.nodes.slice(1)) await world.noded(node);
+      await settleMaster(world);
       await monitor(world);
       const callsBefore = world.calls().length;
       assertExit(await monitor(world), 0);

@@ -75,11 +75,9 @@ const HISTORIES = Object.entries(JOB_HISTORIES).map(([words, ended], number) => 
   // Each history has its own range of job ids.
   jobs: ended.map(({ agoS, ...given }, index) => {
     const endedMs = agoS === undefined ? undefined : (NOW_S - agoS) * 1_000;
-    return job(100 * (number + 1) + index, { ...given, instances: [], endedMs });
+    return job(100 * (number + 1) + index, { ...given, endedMs });
   }),
 }));
-
-const JOBS: readonly RepairJob[] = HISTORIES.flatMap(({ jobs }) => jobs);
 
 const UNREADABLE = 'one that cannot be read';
 
@@ -188,6 +186,12 @@ const TAGGED: readonly Tagged[] = (Object.keys(SUSPENSIONS) as (keyof typeof SUS
       (['none', ...REPAIR_TYPES] as const).map((policy) => ({ suspend, tags, policy })),
     ),
 );
+
+/** Each job works on the instances whose tags list it. Otherwise the planner would take its ID for a reused one. */
+const JOBS: readonly RepairJob[] = HISTORIES.flatMap(({ words, jobs }) => {
+  const instances = TAGGED.flatMap(({ tags }, index) => (tags.jobs === words ? [`i${index}`] : []));
+  return jobs.map((listed) => ({ ...listed, instances }));
+});
 
 /**
  * Yields each location with its cases for all tags, always in the same order. Only one location at a time, because

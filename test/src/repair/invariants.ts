@@ -210,17 +210,18 @@ function checkStopped({ action }: InstanceRepairPlan): readonly string[] {
   return isNewRepair ? ['a repair starts although repairs are stopped'] : [];
 }
 
-/** Checks that no other job, of this repair or of anybody else, may still work on the instance. */
+/**
+ * Checks that no other job, of this repair or of anybody else, may still work on the instance. A job on another
+ * instance does not count even if the pending tag lists its ID, because a new master may have reused that ID.
+ */
 function checkUnfinished(
   { jobs }: RepairFacts,
   instance: RepairInstance,
   { action }: InstanceRepairPlan,
 ): readonly string[] {
   if (action.kind !== 'repair') return [];
-  const { jobs: listed } = action.pending;
   const unfinished = jobs.filter(
-    (job) =>
-      job.status === 'unfinished' && (listed.includes(job.id) || job.instances.includes(instance.name)),
+    (job) => job.status === 'unfinished' && job.instances.includes(instance.name),
   );
   return unfinished.map((job) => `a step starts while job ${job.id} has not ended`);
 }
@@ -343,7 +344,7 @@ function isRunning({ name, tags }: RepairInstance, { jobs }: RepairFacts): boole
       status === 'unfinished' &&
       !tagsOnly &&
       !isLimitedByGaneti(step) &&
-      ((repair !== undefined && instances.includes(name)) ||
-        repairs.some(([, , listed = '']) => listed.split('+').includes(String(id)))),
+      instances.includes(name) &&
+      (repair !== undefined || repairs.some(([, , listed = '']) => listed.split('+').includes(String(id)))),
   );
 }
