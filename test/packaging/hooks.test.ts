@@ -306,7 +306,7 @@ test('each hook puts itself under a time limit before it does anything else', ()
   const hooks = globSync(['*.d/*', '*-hook'], { cwd });
   assert.ok(hooks.length >= 12);
 
-  // daemon-util sources this file, so it cannot replace the shell. It limits its only command instead.
+  // daemon-util sources this file, so it cannot replace the shell. It limits its call of the binary instead.
   const sourced = 'daemon-util-hook';
   assert.match(readFileSync(join(cwd, sourced), 'utf8'), /^ *trap 'timeout -s KILL \d+ /m);
 
@@ -325,22 +325,63 @@ test('a hook that hangs is killed at its limit, with the programs that it has st
   });
 });
 
+/** Returns a script that runs the commands after the hook, as daemon-util does, with its paths below `root`. */
+function afterDaemonUtilHook(commands: string): string {
+  const source = readFileSync(join(import.meta.dirname, '../../agents/hooks/daemon-util-hook'), 'utf8');
+  return `set -e\n${source}${commands}`.replaceAll(/([ '])\/(run|usr|var)\//g, `$1${root}/$2/`);
+}
+
+function backdate(file: string, seconds: number): void {
+  const time = Date.now() / 1_000 - seconds;
+  utimesSync(root + file, time, time);
+}
+
+describe('the stop of wconfd by daemon-util', () => {
+  const PID_FILE = '/run/ganeti/ganeti-wconfd.pid';
+  const MASTER_FILE = '/var/lib/ganeti/ssconf_master_node';
+
+  /** Stops wconfd as a child of `gnt-cluster COMMAND`, and returns how often the hook has slept. */
+  function countSleeps(command: string, duringSleep = ':'): number {
+    const text = `sleep() { echo slept; ${duringSleep}; }\n${afterDaemonUtilHook('')}`;
+    const parent = 'bash -c "$2" daemon-util stop ganeti-wconfd; exit $?';
+
+    const stdout = execFileSync('sh', ['-c', parent, 'gnt-cluster', command, text], { encoding: 'utf8' });
+    return stdout.split('\n').length - 1;
+  }
+
+  beforeEach(() => {
+    script(MASTER_FILE, '');
+    backdate(MASTER_FILE, 600);
+    script(PID_FILE, '');
+    backdate(PID_FILE, 60);
+  });
+
+  test('waits in a master failover until ssconf is written, and no longer', () => {
+    assert.equal(countSleeps('master-failover', `touch ${root}${MASTER_FILE}`), 1);
+    assert.equal(countSleeps('master-failover'), 0);
+  });
+
+  test('continues after 100 polls if ssconf is never written', () => {
+    assert.equal(countSleeps('master-failover'), 100);
+  });
+
+  test('does not wait in another command, or if wconfd has not started', () => {
+    assert.equal(countSleeps('renew-crypto'), 0);
+
+    rmSync(root + PID_FILE);
+    assert.equal(countSleeps('master-failover'), 0);
+  });
+});
+
 describe("the additions to Ganeti's daemon-util", () => {
   const ENSURE_DIRS = '/usr/lib/ganeti/ensure-dirs';
 
   /** Runs a script that, like `daemon-util start-master`, calls ensure-dirs three times. */
   function startMaster(shell = 'bash', name = 'daemon-util'): { status: number | null; runs: number } {
-    const source = readFileSync(join(import.meta.dirname, '../../agents/hooks/daemon-util-hook'), 'utf8');
-    const text = `set -e\n${source}${` ${ENSURE_DIRS}\n`.repeat(3)}`;
-    const rooted = text.replaceAll(/([ '])\/(run|usr)\//g, `$1${root}/$2/`);
+    const rooted = afterDaemonUtilHook(` ${ENSURE_DIRS}\n`.repeat(3));
 
     const { status, stdout } = spawnSync(shell, ['-c', rooted, name, 'start-master'], { encoding: 'utf8' });
     return { status, runs: stdout.split('\n').length - 1 };
-  }
-
-  function backdate(file: string, seconds: number): void {
-    const time = Date.now() / 1_000 - seconds;
-    utimesSync(root + file, time, time);
   }
 
   beforeEach(() => {

@@ -98,7 +98,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       '/usr/share/ganeti-ha/setup.schema.json',
     ],
     [
-      'Ends the jobs of a node after `daemon-util stop-master`, and runs `ensure-dirs` only once in a master failover.',
+      'Ends the jobs of a node after `daemon-util stop-master`. In a master failover, it runs `ensure-dirs` only once, and waits up to ten seconds for the new ssconf.',
       paths.DAEMON_UTIL_HOOK_PATH,
     ],
     ['The hook programs.', paths.SHIPPED_HOOKS_DIR],

@@ -81,6 +81,16 @@ async function endFork(master: string, returned: string): Promise<void> {
   assertNothingLost(client.verdict());
 }
 
+/**
+ * Stalls noded when the next master failover starts its temporary wconfd, which writes ssconf through noded.
+ * Ganeti does not wait for that write if config.data already names the new master.
+ */
+async function delaySsconfOfNextFailover(host: string): Promise<void> {
+  const waitForWconfd = "until pgrep -f 'wconfd.* --force-nod[e]'; do sleep 0.05; done";
+  const signalNoded = 'pkill -F /run/ganeti/ganeti-noded.pid --signal';
+  await runStep(lab, host, `${waitForWconfd}; ${signalNoded} STOP && sleep 3 && ${signalNoded} CONT`);
+}
+
 step('the working master keeps its role when the other side of a fork returns', async () => {
   await makeFork('only-on-h2');
   const startedAt = await runStep(lab, 'h1', `cat ${MASTER_STARTED_MARKER_FILE}`);
@@ -123,7 +133,11 @@ step('after a cold start of both sides, the administrator chooses one by fencing
 });
 
 step('the administrator can keep the configuration of the node that has given way', async () => {
-  await runStep(lab, 'h2', 'gnt-ha fence --yes h1 && gnt-ha resume --yes --accept-old-config');
+  await runStep(lab, 'h2', 'gnt-ha fence --yes h1');
+  await Promise.all([
+    delaySsconfOfNextFailover('h2'),
+    runStep(lab, 'h2', 'gnt-ha resume --yes --accept-old-config'),
+  ]);
   await waitForGuests('h2', 'shop', 'db');
   await runStep(lab, 'h2', 'gnt-cluster list-tags | grep kept-from-h2');
 
