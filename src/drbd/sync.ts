@@ -16,6 +16,7 @@ import {
   readDevicesFromProcDrbd,
   saveConnectionHistories,
 } from './devices.ts';
+import { listDoubtfulDevices } from './doubtful-copies.ts';
 import {
   answerFencePeerCall,
   type FencePeerCall,
@@ -117,7 +118,8 @@ async function runRound(
   const waiting = devices.filter(
     (device) => isAwaitingFencePeerVerdict(device) && (device.hasPendingCall || mayResume),
   );
-  const answered = await answerDevices(env, snapshot, waiting);
+  const trusted = await excludeDoubtfulCopies(env, snapshot, waiting);
+  const answered = await answerDevices(env, snapshot, trusted);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
   const obsolete = listObsoleteNewerDataRecords(snapshot).map(toNewerDataPropertyName);
@@ -127,6 +129,20 @@ async function runRound(
 
   const outcome = answered.kind === 'failed' ? answered : cleaned;
   return { kind: 'ok', value: { snapshot: { ...snapshot, cluster: writeQuorum.value }, outcome } };
+}
+
+/** Returns the waiting devices that may get a record. `answerDevices` refuses the calls of all others. */
+async function excludeDoubtfulCopies(
+  env: Env,
+  snapshot: DrbdSnapshot,
+  waiting: readonly LocalDevice[],
+): Promise<readonly LocalDevice[]> {
+  const doubtful = await listDoubtfulDevices(env, snapshot, waiting);
+  for (const { minor, volume } of doubtful) {
+    env.log('warning', `drbd${minor} (${volume}) is not promoted: its peer may have newer writes`);
+  }
+
+  return waiting.filter((device) => !doubtful.includes(device));
 }
 
 /**
@@ -185,7 +201,7 @@ async function answerDevices(
   const verdicts = decideAndSaveVerdicts(env, snapshot, stored, toAnswer);
   const allowed = listAllowedDevices(verdicts);
 
-  // A call for a device that is not waiting is stale: the device has reconnected or is gone.
+  // Any other call is for a doubtful copy, or for a device that has reconnected or is gone.
   refuseCallsExcept(env, calls, waiting);
   await mapWithConcurrencyLimit([...verdicts], MAX_PARALLEL_DEVICES, ([device, verdict]) =>
     applyVerdict(env, device, verdict, calls),

@@ -65,6 +65,9 @@ async function makeFork(tag: string): Promise<void> {
     'h1',
     `grep h2 /var/lib/ganeti/ssconf_offline_nodes && test -e ${MASTER_STARTED_MARKER_FILE}`,
   );
+
+  // Ganeti's watcher submits this job too, and the gate does not see it.
+  await runStep(lab, 'h1', '! gnt-instance activate-disks db && ! grep ro:Primary /proc/drbd');
   assert.deepEqual(await qemuStates(lab, 'db'), {}, 'db does not start on the old copy');
 }
 
