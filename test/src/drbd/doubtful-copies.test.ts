@@ -15,9 +15,12 @@ async function isDoubted(
 ): Promise<boolean> {
   const cluster = await idleCluster({
     tags: isObserving ? ['ocf:observe-only'] : [],
-    instances: [{ name: 'db', template: 'drbd', primary: 'h2', secondary: 'h3' }],
+    instances: [
+      { name: 'db', template: 'drbd', primary: 'h2', secondary: 'h3' },
+      { name: 'web', template: 'drbd', primary: 'h1', secondary: 'h3' },
+    ],
   });
-  const node = cluster.host(incompleteHost).ganetiName;
+  const node = `${incompleteHost}.lab.test`;
   const records = { ...armedWith(), guards: new Map([[node, 'incomplete'] as const]) };
 
   return await cluster.on('h2', async (env) => {
@@ -34,6 +37,7 @@ async function isDoubted(
 describe('a node in a majority', () => {
   it('doubts its copy only if the incomplete records are those of its peer', async () => {
     assert.deepEqual([await isDoubted('h3'), await isDoubted('h1')], [true, false]);
+    assert.equal(await isDoubted('removed'), false);
   });
 
   it("takes any other node for the peer if it lacks Ganeti's configuration", async () => {
