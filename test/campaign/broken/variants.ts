@@ -262,7 +262,7 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 9,
     message: 'two guests have written',
     sentence: 'an administrator can start a guest that runs elsewhere',
-    // Only one random schedule in several hundred has a failover from a running node that is marked offline.
+    // A running node is marked offline, and its guest is failed over. Random schedules rarely show that.
     schedule: {
       cluster: '{"hosts":3,"instances":[{"name":"a1","template":"sharedfile","primary":"h2"}]}\n',
       commands:
