@@ -255,9 +255,8 @@ function createHostActions(ganeti: Ganeti): HostActions {
     },
     runWatcher: (name) => {
       const here = hostOf(ganeti, name);
-      const submit = (op: Opcode): void => {
-        if (isWorking(here, 'ganeti-luxid')) submitAsAdministrator(ganeti, [op], here);
-      };
+      const submit = (op: Opcode): number | undefined =>
+        isWorking(here, 'ganeti-luxid') ? submitAsAdministrator(ganeti, [op], here) : undefined;
       runInBackground(runWatcher(ganeti, here, submit));
     },
   };
