@@ -340,13 +340,14 @@ describe('the stop of wconfd by daemon-util', () => {
   const PID_FILE = '/run/ganeti/ganeti-wconfd.pid';
   const MASTER_FILE = '/var/lib/ganeti/ssconf_master_node';
 
-  /** Stops wconfd as a child of `gnt-cluster COMMAND`, and returns how often the hook has slept. */
-  function countSleeps(command: string, duringSleep = ':'): number {
-    const text = `sleep() { echo slept; ${duringSleep}; }\n${afterDaemonUtilHook('')}`;
+  /** Stops wconfd as a child of `gnt-cluster COMMAND`, and returns a word for each sleep and each log message. */
+  function stopWconfd(command: string, duringSleep = ':'): readonly string[] {
+    const standIns = `sleep() { echo slept; ${duringSleep}; }\nlogger() { echo warned; }`;
+    const text = `${standIns}\n${afterDaemonUtilHook('')}`;
     const parent = 'bash -c "$2" daemon-util stop ganeti-wconfd; exit $?';
 
     const stdout = execFileSync('sh', ['-c', parent, 'gnt-cluster', command, text], { encoding: 'utf8' });
-    return stdout.split('\n').length - 1;
+    return stdout.split('\n').slice(0, -1);
   }
 
   beforeEach(() => {
@@ -357,19 +358,19 @@ describe('the stop of wconfd by daemon-util', () => {
   });
 
   test('waits in a master failover until ssconf is written, and no longer', () => {
-    assert.equal(countSleeps('master-failover', `touch ${root}${MASTER_FILE}`), 1);
-    assert.equal(countSleeps('master-failover'), 0);
+    assert.deepEqual(stopWconfd('master-failover', `touch ${root}${MASTER_FILE}`), ['slept']);
+    assert.deepEqual(stopWconfd('master-failover'), []);
   });
 
-  test('continues after 100 polls if ssconf is never written', () => {
-    assert.equal(countSleeps('master-failover'), 100);
+  test('warns and continues after 100 polls if ssconf is never written', () => {
+    assert.deepEqual(stopWconfd('master-failover'), [...Array(100).fill('slept'), 'warned']);
   });
 
   test('does not wait in another command, or if wconfd has not started', () => {
-    assert.equal(countSleeps('renew-crypto'), 0);
+    assert.deepEqual(stopWconfd('renew-crypto'), []);
 
     rmSync(root + PID_FILE);
-    assert.equal(countSleeps('master-failover'), 0);
+    assert.deepEqual(stopWconfd('master-failover'), []);
   });
 });
 
