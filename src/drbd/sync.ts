@@ -118,8 +118,7 @@ async function runRound(
   const waiting = devices.filter(
     (device) => isAwaitingFencePeerVerdict(device) && (device.hasPendingCall || mayResume),
   );
-  const trusted = await excludeDoubtfulCopies(env, snapshot, waiting);
-  const answered = await answerDevices(env, snapshot, trusted);
+  const answered = await answerDevices(env, snapshot, waiting);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
   const obsolete = listObsoleteNewerDataRecords(snapshot).map(toNewerDataPropertyName);
@@ -129,20 +128,6 @@ async function runRound(
 
   const outcome = answered.kind === 'failed' ? answered : cleaned;
   return { kind: 'ok', value: { snapshot: { ...snapshot, cluster: writeQuorum.value }, outcome } };
-}
-
-/** Returns the waiting devices that may get a record. `answerDevices` refuses the calls of all others. */
-async function excludeDoubtfulCopies(
-  env: Env,
-  snapshot: DrbdSnapshot,
-  waiting: readonly LocalDevice[],
-): Promise<readonly LocalDevice[]> {
-  const doubtful = await listDoubtfulDevices(env, snapshot, waiting);
-  for (const { minor, volume } of doubtful) {
-    env.log('warning', `drbd${minor} (${volume}) is not promoted: its peer may have newer writes`);
-  }
-
-  return waiting.filter((device) => !doubtful.includes(device));
 }
 
 /**
@@ -185,12 +170,14 @@ async function answerDevices(
 ): Promise<Attempt> {
   const { me, calls } = snapshot;
 
-  // Two kinds of waiting device get no newer-data record:
+  // Three kinds of waiting device get no newer-data record:
   // - Those whose peer already has such a record.
+  // - Those whose peer may have one in another CIB.
   // - Those in a live migration whose guest may run on the other node. Their answer is delayed too.
-  const current = waiting.filter(
-    ({ volume }) => findPeerNewerDataRecord(snapshot.records, volume, me) === undefined,
-  );
+  const doubtful = await listDoubtfulDevices(env, snapshot, waiting);
+  const current = waiting
+    .filter(({ volume }) => findPeerNewerDataRecord(snapshot.records, volume, me) === undefined)
+    .filter((device) => !doubtful.includes(device));
   const yielding = await listYieldingDevices(env, current, calls);
   const toRecord = current.filter((device) => !yielding.includes(device));
   const toAnswer = waiting.filter((device) => !yielding.includes(device));
@@ -198,10 +185,10 @@ async function answerDevices(
   // Store this node's newer-data records before deciding which devices may write. `storeRecords` reads the
   // CIB back, which reveals any record that a peer has stored meanwhile.
   const stored = await storeRecords(env, snapshot, toRecord);
-  const verdicts = decideAndSaveVerdicts(env, snapshot, stored, toAnswer);
+  const verdicts = decideAndSaveVerdicts(env, snapshot, stored, toAnswer, doubtful);
   const allowed = listAllowedDevices(verdicts);
 
-  // Any other call is for a doubtful copy, or for a device that has reconnected or is gone.
+  // A call for a device that is not waiting is stale: the device has reconnected or is gone.
   refuseCallsExcept(env, calls, waiting);
   await mapWithConcurrencyLimit([...verdicts], MAX_PARALLEL_DEVICES, ([device, verdict]) =>
     applyVerdict(env, device, verdict, calls),
@@ -223,6 +210,7 @@ function decideAndSaveVerdicts(
   snapshot: DrbdSnapshot,
   stored: StoredDrbdRecords,
   devices: readonly LocalDevice[],
+  doubtful: readonly LocalDevice[],
 ): Verdicts {
   const { me, guardScope, lease = NO_LEASE } = snapshot;
   const facts = {
@@ -230,6 +218,7 @@ function decideAndSaveVerdicts(
     guardScope,
     sealed: readLocalDrbdState(env).sealed,
     records: stored.records,
+    doubtful,
     failure: stored.failure?.message,
     hasOutlastedPeer: hasOutlastedPeer(lease),
   };

@@ -29,13 +29,18 @@ export function determineMirrorState(
   return summarizeMirror(facts, hasGuest);
 }
 
-/** Returns the DRBD volumes of an instance, and whether Ganeti's configuration marks them as active. */
+/** Returns the DRBD volumes of an instance, whether they are marked as active, and the offline nodes. */
 export function readMirrorConfig(
   config: InstancePlacementConfig | undefined,
   name: string,
   primary: string,
-): Pick<MirrorFacts, 'primary' | 'volumes' | 'isActive'> {
+): Pick<MirrorFacts, 'primary' | 'volumes' | 'isActive' | 'offlineNodes'> {
   const node = config?.nodes.get(primary);
   const volumes = node === undefined ? [] : listDrbdDisks(node, name).map(({ volume }) => volume);
-  return { primary, volumes, isActive: config?.instance(name)?.object.disks_active !== false };
+  const isActive = config?.instance(name)?.object.disks_active !== false;
+  const offlineNodes = [...(config?.nodes.values() ?? [])]
+    .filter(({ offline }) => offline)
+    .map(({ name }) => name);
+
+  return { primary, volumes, isActive, offlineNodes };
 }

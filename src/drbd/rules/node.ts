@@ -212,6 +212,8 @@ export type FencePeerVerdict =
 export interface FencePeerVerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
   readonly guardScope: WriteGuardedVolumes;
   readonly sealed: SealedVolumes;
+  /** The devices whose node may have missed a failover. See doubtful-copies.ts. */
+  readonly doubtful?: readonly LocalDevice[];
   /**
    * Why the local copy could not be recorded as ahead in the CIB, or undefined if the record was committed.
    */
@@ -259,6 +261,7 @@ export function decideFencePeerVerdict(device: LocalDevice, facts: FencePeerVerd
   if (peerRecord !== undefined) {
     return { kind: denial, because: `the copy on ${peerRecord.node} has newer writes`, isOutdated: true };
   }
+  if (facts.doubtful?.includes(device)) return { kind: denial, because: 'its peer may have newer writes' };
 
   // A disk is only `Consistent` until it connects or is promoted, so a seal never suspends a running guest.
   // Scenario: `a-sealed-copy-is-not-promoted-alone-without-a-record`.

@@ -11,15 +11,15 @@ import {
   isInSync,
   isResyncing,
 } from '../../drbd/rules/device.ts';
+import { isDoubtfulCopy, mayLackPeerRecords } from '../../drbd/rules/doubtful-copies.ts';
 import {
-  areRecordsIncomplete,
   type DrbdCibState,
   findNewerDataRecord,
   hasSealRecord,
   mustRecordUnreplicatedWrites,
   type NewerDataRecord,
 } from '../../drbd/rules/newer-data-records.ts';
-import { hasAllRecords, type PartitionSize } from '../../drbd/rules/write-quorum.ts';
+import type { PartitionSize } from '../../drbd/rules/write-quorum.ts';
 import { formatTime } from '../../env/format.ts';
 import type {
   DrbdDiskStateOnNode,
@@ -37,6 +37,8 @@ export interface MirrorFacts extends PartitionSize {
   readonly volumes: readonly string[];
   /** Whether Ganeti has activated the disks, and has not deactivated them since. */
   readonly isActive: boolean;
+  /** The nodes that are marked offline. Ganeti does not activate their copies, so DRBD cannot compare them. */
+  readonly offlineNodes: readonly string[];
   /** The answer of each node, by node name. */
   readonly answers: ReadonlyMap<string, NodeGuestsReport>;
   /** The CIB's records of which DRBD copies are ahead of their peers, or undefined if they cannot be read. */
@@ -119,14 +121,26 @@ function judgeWithoutPeerRecord(
   const { primary, secondary } = facts;
   const peerNode = node === primary ? secondary : primary;
   const peer = findEnd(facts, volume, peerNode);
+  const coverage = {
+    records,
+    partition: facts,
+    hasNodeConnected: hasNodeConnected(facts, node),
+    peers: [peerNode],
+  };
 
   // The peer's own list of its records counts until it has restored them in this CIB.
   // Scenario: `a-returning-node-protects-its-writes-before-it-has-restored-its-records`.
-  const mayLackRecords =
-    !hasAllRecords(facts, hasNodeConnected(facts, node)) || areRecordsIncomplete(records, peerNode);
+  const mayLackRecords = mayLackPeerRecords(coverage);
   if (mayLackRecords && peer?.recordedSinceMs !== undefined) {
     return { kind: 'outdated', sinceMs: peer.recordedSinceMs };
   }
+
+  // The fence-peer handler cannot ask the peer, and refuses such a copy unless the two connect.
+  // Scenario: `a-doubtful-copy-waits-for-a-peer-that-answers-outside-the-cluster`.
+  const canConnect = peer !== undefined && !facts.offlineNodes.includes(peerNode);
+  const hasUnrecordedWrites = local.unrecordedSinceMs !== undefined;
+  const copy = { volume, disk: local.device?.disk, history: local.history, hasUnrecordedWrites };
+  if (!canConnect && isDoubtfulCopy(copy, coverage)) return { kind: 'doubtful' };
 
   const diskFacts = { volume, local, records, mayLackRecords, hasPeerAnswered: peer !== undefined };
   return node === primary ? judgePrimaryDisk(facts, diskFacts) : judgeSecondaryDisk(facts, diskFacts);

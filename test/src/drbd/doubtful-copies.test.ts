@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { listDoubtfulDevices } from '../../../src/drbd/doubtful-copies.ts';
 import { observeDrbd } from '../../../src/drbd/observe.ts';
+import { failure } from '../../../src/env/attempt.ts';
 import { DRBD_CONNECTION_HISTORY_FILE } from '../../../src/env/paths.ts';
 import { idleCluster } from '../idle-cluster.ts';
 import { armedWith } from './devices.ts';
@@ -11,7 +12,7 @@ import { armedWith } from './devices.ts';
 /** Whether h2, freshly booted, doubts its copy of a disk that it shares with h3. */
 async function isDoubted(
   incompleteHost: string,
-  { hasConfig = true, isObserving = false } = {},
+  { hasConfig = true, isObserving = false, hasWriteQuorum = true } = {},
 ): Promise<boolean> {
   const cluster = await idleCluster({
     tags: isObserving ? ['ocf:observe-only'] : [],
@@ -29,7 +30,10 @@ async function isDoubted(
 
     const snapshot = (await observeDrbd(env, [])).value ?? assert.fail('no snapshot');
     const waiting = snapshot.devices.map((device) => ({ ...device, disk: 'Consistent' as const }));
-    const doubtful = await listDoubtfulDevices(env, { ...snapshot, records, incomplete: [node] }, waiting);
+    const writeQuorum = hasWriteQuorum ? snapshot.writeQuorum : failure('this node has no quorum');
+    const given = { ...snapshot, records, writeQuorum, incomplete: [node] };
+
+    const doubtful = await listDoubtfulDevices(env, given, waiting);
     return doubtful.length > 0;
   });
 }
@@ -47,5 +51,12 @@ describe('a node in a majority', () => {
 
   it('doubts no copy in observe mode', async () => {
     assert.equal(await isDoubted('h3', { isObserving: true }), false);
+  });
+});
+
+describe('a node without write quorum', () => {
+  it("doubts its copy even if nothing marks its peer's records as incomplete", async () => {
+    assert.equal(await isDoubted('h1', { hasWriteQuorum: false }), true);
+    assert.equal(await isDoubted('h2', { hasWriteQuorum: false }), true);
   });
 });

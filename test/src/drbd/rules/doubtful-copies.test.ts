@@ -2,25 +2,21 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type DoubtfulCopyFacts, isDoubtfulCopy } from '../../../../src/drbd/rules/doubtful-copies.ts';
-import type { LocalDevice } from '../../../../src/drbd/rules/node.ts';
-import { aheadOn, armedWith, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
+import {
+  type CopyToPromote,
+  isDoubtfulCopy,
+  type RecordCoverageFacts,
+} from '../../../../src/drbd/rules/doubtful-copies.ts';
+import { aheadOn, armedWith, SINCE_MS, VOLUME } from '../devices.ts';
 
-const ATTACHED: LocalDevice = {
-  ...deviceOf('waiting'),
-  minor: 0,
-  disk: 'Consistent',
+const BOOTED_ALONE: CopyToPromote & RecordCoverageFacts = {
   volume: VOLUME,
-  hasPolicy: true,
-  allowsTwoPrimaries: false,
-  hasPendingCall: true,
-};
-
-const BOOTED_ALONE: DoubtfulCopyFacts = {
+  disk: 'Consistent',
+  history: undefined,
+  hasUnrecordedWrites: false,
   records: armedWith(),
-  unrecorded: {},
   partition: { hasMajority: false },
-  histories: {},
+  hasNodeConnected: false,
   peers: ['b', 'c'],
 };
 
@@ -43,22 +39,17 @@ describe('a copy that waits for its promotion', () => {
       false,
     ],
     ['is trusted in a majority', MAJORITY, false],
-    ['is trusted if it has connected since the boot', { ...INCOMPLETE, histories: { 0: CONNECTED } }, false],
-    [
-      'is trusted in half of the cluster if another device has connected',
-      { histories: { 1: CONNECTED } },
-      false,
-    ],
+    ['is trusted if it has connected since the boot', { ...INCOMPLETE, history: CONNECTED }, false],
+    ['is trusted in half of the cluster if another device has connected', { hasNodeConnected: true }, false],
     ['is trusted if it is recorded as ahead', { records: armedWith(aheadOn('a')) }, false],
-    ['is trusted if it has unrecorded writes', { unrecorded: { [VOLUME]: SINCE_MS } }, false],
+    ['is trusted if it has unrecorded writes', { hasUnrecordedWrites: true }, false],
     ["is trusted if its peer's writes were given up", { records: armedWith(aheadOn('b', true)) }, false],
     ['is trusted if it prefers availability', { records: { ...armedWith(), exempt: [VOLUME] } }, false],
     ['is trusted if the handler is disabled', { records: { ...armedWith(), siteHelper: undefined } }, false],
+    ['is trusted if DRBD knows that it is up to date', { disk: 'UpToDate' }, false],
+    ['is doubtful before it is attached', { disk: undefined }, true],
   ] as const) {
-    it(title, () => assert.equal(isDoubtfulCopy(ATTACHED, { ...BOOTED_ALONE, ...given }), expected));
+    const facts = { ...BOOTED_ALONE, ...given };
+    it(title, () => assert.equal(isDoubtfulCopy(facts, facts), expected));
   }
-
-  it('is trusted if DRBD knows that it is up to date', () => {
-    assert.equal(isDoubtfulCopy({ ...ATTACHED, disk: 'UpToDate' }, BOOTED_ALONE), false);
-  });
 });

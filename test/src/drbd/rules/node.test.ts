@@ -169,6 +169,14 @@ describe('a node without a guard', () => {
     );
   }
 
+  it('does not promote a doubtful copy', () => {
+    const device = ownDevice('waiting', { disk: 'Consistent' });
+    const facts = { ...unguarded, sealed: {} };
+
+    assert.equal(decideFencePeerVerdict(device, { ...facts, doubtful: [] }).kind, 'allow');
+    assert.equal(decideFencePeerVerdict(device, { ...facts, doubtful: [device] }).kind, 'refuse');
+  });
+
   it('is bound by a seal until the copies connect', () => {
     const kept = (['gone', 'waiting', 'secondary'] as const).map((state) =>
       keepBindingSeals(sealed, factsOf(state, [])),

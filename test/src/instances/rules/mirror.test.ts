@@ -70,7 +70,7 @@ function factsOf({
     ['b', answerOf(b, { history, storedDisk, isSealed, recordedSinceMs })],
   ]);
   const defaults = { primary: 'a', secondary: 'b', volumes: [VOLUME], isActive: true, hasMajority: true };
-  return { ...defaults, answers, records: armedWith(), ...rest };
+  return { ...defaults, offlineNodes: [], answers, records: armedWith(), ...rest };
 }
 
 const AHEAD = { records: armedWith(aheadOn('a')) };
@@ -471,12 +471,20 @@ describe('the copy on a primary node that has booted alone', () => {
   const incomplete = { records: { ...armedWith(), guards: new Map([['b', 'incomplete' as const]]) } };
   const idle = { a: 'no device', b: 'no device' } as const;
   const withOwnRecord = { ...idle, recordedSinceMs: SINCE_MS };
+  const withOfflinePeer = { ...idle, ...incomplete, offlineNodes: ['b'] };
 
   judgeAll('a', [
     ['if its peer lists a record before it has joined', { ...withOwnRecord, hasMajority: false }, 'outdated'],
     ['if its peer has joined, but not restored that record', { ...withOwnRecord, ...incomplete }, 'outdated'],
     ['if only a third node has restored the majority', { ...idle, ...incomplete, b: 'dead' }, 'doubtful'],
     ['if its peer lists no record', { ...idle, ...incomplete }, 'good'],
+    ['if that peer is offline, so that the handler would refuse', withOfflinePeer, 'doubtful'],
+    [
+      'if that peer is offline, but the copy has unrecorded writes',
+      { ...withOfflinePeer, unrecordedMs: SINCE_MS },
+      'good',
+    ],
+    ['if that peer is offline, but the guest runs', { ...withOfflinePeer, a: 'alone' }, 'good'],
     ['if a complete CIB has dropped the record that its peer still lists', withOwnRecord, 'good'],
   ]);
 });
