@@ -1,39 +1,81 @@
-// Only one of two nodes boots after a power cut. The steps follow docs/how-to/two-nodes.md.
+// Only one of two nodes boots after both were off. The steps follow docs/how-to/two-nodes.md.
 
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, listenToGuests, qemuStates } from '../guests/guests.ts';
-import { waitForGuards } from '../storage/records.ts';
+import type { Lab } from '../lab.ts';
+import { readRecords, waitForGuards } from '../storage/records.ts';
 import { waitForStatus } from './guest-drills.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { runStep, waitUntilSucceeds } from './steps.ts';
+import { acceptOldCopy, runStep, waitUntilSucceeds } from './steps.ts';
+
+const openPair = () => openOwnLab(2, { realGuests: true, blockStorage: true });
+
+/** Arms the cluster, starts the DRBD guest `db` on h1, and returns the client that hears its writes. */
+async function startGuest(lab: Lab, t: TestContext) {
+  await configureBySetup(lab);
+  await addGuests(lab, [{ name: 'db', host: 'h1', secondary: 'h2' }]);
+
+  const client = listenToGuests(lab);
+  t.after(() => client.close());
+  await client.waitUntilHeard('db');
+  await waitForGuards(lab);
+  return client;
+}
+
+async function bootAlone(lab: Lab): Promise<void> {
+  await lab.boot('h1');
+  await waitUntilSucceeds(lab, 'h1', 'crm_mon -1 | grep "Current DC: h1"');
+}
+
+/** Activates the disks on h1, as Ganeti's watcher does if it runs before h2 is marked offline. */
+async function assertPromotionRefused(lab: Lab): Promise<void> {
+  await runStep(lab, 'h1', '! gnt-instance activate-disks db');
+  await runStep(lab, 'h1', "journalctl | grep 'is not promoted: its peer may have newer writes'");
+  await runStep(lab, 'h1', '! grep ro:Primary /proc/drbd');
+}
 
 testInLab(
   'the copy of a node that has booted alone is promoted only with consent',
-  () => openOwnLab(2, { realGuests: true, blockStorage: true }),
+  openPair,
   async (lab, t) => {
-    await configureBySetup(lab);
-    await addGuests(lab, [{ name: 'db', host: 'h1', secondary: 'h2' }]);
-    const client = listenToGuests(lab);
-    t.after(() => client.close());
-    await client.waitUntilHeard('db');
-    await waitForGuards(lab);
+    const client = await startGuest(lab, t);
 
     await Promise.all(lab.hosts.map((host) => lab.kill(host)));
-    await lab.boot('h1');
-    await waitUntilSucceeds(lab, 'h1', 'crm_mon -1 | grep "Current DC: h1"');
+    await bootAlone(lab);
     await runStep(lab, 'h1', 'gnt-ha fence --yes h2');
     await waitUntilSucceeds(lab, 'h1', 'grep h2 /var/lib/ganeti/ssconf_offline_nodes');
 
-    // Ganeti's watcher submits the same job if it runs before h2 is marked offline.
-    await runStep(lab, 'h1', '! gnt-instance activate-disks db');
-    await runStep(lab, 'h1', "journalctl | grep 'is not promoted: its peer may have newer writes'");
+    await assertPromotionRefused(lab);
     await waitForStatus(lab, /GNH434 db.*--accept-old-copy/);
     assert.deepEqual(await qemuStates(lab, 'db'), {});
 
-    await runStep(lab, 'h1', 'gnt-ha repair --accept-old-copy db');
+    await acceptOldCopy(lab, 'h1', 'db');
     await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
     assertNothingLost(client.verdict());
+  },
+);
+
+testInLab(
+  'a master that is forced without quorum does not promote its old copy',
+  openPair,
+  async (lab, t) => {
+    const client = await startGuest(lab, t);
+
+    await lab.shutdown('h1');
+    await waitUntilSucceeds(lab, 'h2', 'gnt-node modify --offline=yes --force --reason=ha-force h1');
+    await runStep(lab, 'h2', 'gnt-instance failover --force --reason=ha-force db');
+    await client.waitUntilHeard('db', { on: 'h2', timeoutMs: 180_000 });
+
+    await lab.kill('h2');
+    await bootAlone(lab);
+    const { guards } = await readRecords(lab, 'h1');
+    assert.equal(guards.get('h1.lab.test'), undefined, 'the shutdown has released the write guard of h1');
+
+    await runStep(lab, 'h1', 'gnt-cluster master-failover --no-voting --yes-do-it');
+    await runStep(lab, 'h1', 'corosync-quorumtool -s | grep -E "Quorate: +No"');
+    await assertPromotionRefused(lab);
   },
 );

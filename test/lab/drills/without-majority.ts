@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
+import { acceptOldCopy } from './steps.ts';
 
 /**
  * Runs the documented commands that let `survivor` continue without the `dead` nodes.
@@ -28,6 +29,6 @@ export async function runWithoutMajority(
 
   if (doubtful !== undefined) {
     assert.match(stdout + stderr, RegExp(`${doubtful}\\S* needs your decision`));
-    await lab.exec(survivor, ['gnt-ha', 'repair', '--accept-old-copy', doubtful], { timeoutMs: 400_000 });
+    await acceptOldCopy(lab, survivor, doubtful);
   }
 }
