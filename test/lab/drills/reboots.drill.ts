@@ -34,10 +34,13 @@ async function waitForEndOfMaintenance(lab: Lab): Promise<void> {
   await lab.waitFor('no node in maintenance', ask, 180_000, 2_000);
 }
 
-/** As after `gnt-node add`, which starts the daemons by ssh. */
+/**
+ * Moves Ganeti's processes into a login session, as after `gnt-node add`, which starts the daemons by ssh.
+ * noded forks for each request, so a listed process may have ended already.
+ */
 const MOVE_TO_SESSION = `systemd-run --scope --unit=session-99 sh -c '
   for pid in $(pgrep "ganeti-(noded|confd)|qemu-system"); do
-    echo $pid >/sys/fs/cgroup$(sed -n s/^0:://p /proc/self/cgroup)/cgroup.procs
+    echo $pid >/sys/fs/cgroup$(sed -n s/^0:://p /proc/self/cgroup)/cgroup.procs || [ ! -e /proc/$pid ] || exit 1
   done'`;
 
 drill(
