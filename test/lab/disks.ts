@@ -45,13 +45,6 @@ interface Disk {
   readonly data: { readonly kind: 'file' | 'volume' | 'image'; readonly name: string };
 }
 
-/** The kind of data of each disk template that does not use a file. */
-const DATA_KINDS: Readonly<Record<string, Disk['data']['kind']>> = {
-  plain: 'volume',
-  rbd: 'image',
-  ext: 'image',
-};
-
 /**
  * Writes a mark to the start of the instance's first disk, as if it had written data. A volume must be
  * active.
@@ -130,13 +123,21 @@ function listDisks(lab: Lab): ReadonlyMap<string, Disk> {
     if (disk === undefined) continue;
 
     // A DRBD disk has two children. The first has the data, the second is the meta device.
-    const { dev_type, logical_id } = disk.children[0] ?? disk;
+    const backing = disk.children[0] ?? disk;
     disks.set(shortName(instance.name), {
       primary: shortName(newest?.nodes[instance.primary_node]?.name ?? ''),
-      data: { kind: DATA_KINDS[dev_type] ?? 'file', name: String(logical_id[1]) },
+      data: { kind: findDataKind(backing), name: String(backing.logical_id[1]) },
     });
   }
   return disks;
+}
+
+/** Returns where a disk keeps its data. Of the `ext` providers, only the lab's `librbd` uses Ceph. */
+function findDataKind({ dev_type, logical_id: [provider] }: ConfiguredDisk): Disk['data']['kind'] {
+  if (dev_type === 'plain') return 'volume';
+
+  const isOnCeph = dev_type === 'rbd' || (dev_type === 'ext' && provider === 'librbd');
+  return isOnCeph ? 'image' : 'file';
 }
 
 function readData(lab: Lab, host: string, { data }: Disk, length: number): Buffer | undefined {
