@@ -488,3 +488,29 @@ describe('the copy on a primary node that has booted alone', () => {
     ['if a complete CIB has dropped the record that its peer still lists', withOwnRecord, 'good'],
   ]);
 });
+
+describe('the copy on the last primary node of three, whose peer is dead,', () => {
+  const last = { primary: 'b', secondary: 'a', a: 'dead', b: 'no device', isMajorityAbsent: true } as const;
+  const common = { ...last, ...LOST, hasMajority: false };
+
+  judgeAll('b', [
+    ['if its guest has stopped', common, 'doubtful'],
+    ['if only its writes were given up', { ...common, records: armedWith(aheadOn('b', true)) }, 'doubtful'],
+    ['if it is recorded as ahead', { ...common, records: armedWith(aheadOn('b')) }, 'good'],
+    ['if its guest still runs', { ...common, b: 'alone' }, 'good'],
+  ]);
+
+  it('may lack the writes since its last connection, if that time is known', () => {
+    const unused = { ...common, history: undefined, records: { ...armedWith(), exempt: [VOLUME] } };
+
+    assert.deepEqual(assessDrbdCopy(factsOf(common), 'b'), { kind: 'doubtful', sinceMs: CONNECTED_MS });
+    assert.deepEqual(assessDrbdCopy(factsOf(unused), 'b'), { kind: 'doubtful', sinceMs: undefined });
+  });
+});
+
+describe('a sealed copy whose silent peer has incomplete records', () => {
+  const records = { ...SEALED_RECORDS, guards: new Map([['a', 'incomplete' as const]]) };
+  const sealed = { a: 'no-reply', b: 'no device', isActive: false, isSealed: true, records } as const;
+
+  judgeAll('b', [['because the handler would refuse it', sealed, 'doubtful']]);
+});
