@@ -7,6 +7,7 @@ import { findNode, type InstanceEntry } from './config.ts';
 import { startDaemon } from './daemons.ts';
 import { readSsconfMaster } from './network.ts';
 import { endDaemon } from './processes.ts';
+import { isUnfinished } from './queue.ts';
 import {
   createTask,
   DATA_DIR,
@@ -90,9 +91,11 @@ async function watchInstances(ganeti: Ganeti, task: Task, submit: SubmitJob): Pr
     .map((entry) => planRestart(ganeti, entry))
     .filter((op) => op !== undefined)
     .map(submit);
-  const isUnfinished = (id = -1): boolean =>
-    master.jobs.has(id) && master.jobs.get(id)?.endedMs === undefined;
-  while (jobs.some(isUnfinished) && isWorking(master, 'ganeti-luxid')) await task.sleep(JOB_POLL_MS);
+  const isPending = (id: number | undefined): boolean => {
+    const job = id === undefined ? undefined : master.jobs.get(id);
+    return job !== undefined && isUnfinished(job);
+  };
+  while (jobs.some(isPending) && isWorking(master, 'ganeti-luxid')) await task.sleep(JOB_POLL_MS);
 
   for (const { name, secondary_node } of reachable) {
     if (!isOffline(secondary_node) && needsActivation(ganeti, master, name)) {
