@@ -29,9 +29,16 @@ export async function listDoubtfulDevices(
   const histories = readConnectionHistories(env);
   const hasNodeConnected = hasConnectedSinceBoot(Object.values(histories));
   const partition = writeQuorum.kind === 'ok' ? measurePartition(writeQuorum.value) : MINORITY;
-  const isDoubtful = ({ volume, disk, minor }: LocalDevice, peers: readonly string[]): boolean =>
+  const isDoubtful = ({ volume, role, disk, minor }: LocalDevice, peers: readonly string[]): boolean =>
     isDoubtfulCopy(
-      { volume, disk, history: histories[minor], hasUnrecordedWrites: volume in unrecorded },
+      {
+        volume,
+        node: me,
+        isPrimary: role === 'Primary',
+        disk,
+        history: histories[minor],
+        hasUnrecordedWrites: volume in unrecorded,
+      },
       { records, partition, hasNodeConnected, peers },
     );
 

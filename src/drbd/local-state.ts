@@ -7,8 +7,10 @@ import { DRBD_STATE_FILE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { replacePersistentFile } from '../state/state-file.ts';
 import {
+  type AbsenceRecord,
   areRecordsIncomplete,
   type DrbdCibState,
+  findAbsenceRecord,
   findNewerDataRecord,
   type NewerDataRecord,
 } from './rules/newer-data-records.ts';
@@ -32,8 +34,17 @@ interface LocalDrbdState {
   readonly incomplete: readonly string[];
   /** The CIB's records that a DRBD peer has newer data than this node, as last read. */
   readonly rivals: readonly NewerDataRecord[];
+  /** The CIB's absence records, as last read. */
+  readonly absences: readonly AbsenceRecord[];
+  /** The absence records that were lost with a CIB, and that this node has not stored again yet. */
+  readonly lostAbsences: readonly AbsenceRecord[];
   readonly sealed: SealedVolumes;
 }
+
+const ABSENCES = v.fallback(
+  v.array(v.object({ volume: v.string(), node: v.string(), sinceMs: v.number() })),
+  [],
+);
 
 /**
  * The schema of the local DRBD state file.
@@ -60,6 +71,8 @@ const LOCAL_STATE = v.object({
     v.array(v.object({ volume: v.string(), node: v.string(), sinceMs: v.number(), isGivenUp: v.boolean() })),
     [],
   ),
+  absences: ABSENCES,
+  lostAbsences: ABSENCES,
   sealed: v.fallback(v.record(v.string(), v.string()), {}),
 });
 
@@ -95,17 +108,38 @@ export function restorePendingNewerDataRecords(
   me: string,
   mayCibBeOlder: boolean,
 ): NewerDataSinceMsByVolume {
-  const hasLostGuard = local.duty.kind === 'all' && findWriteGuardedVolumes(records, me).kind === 'none';
-  // The CIB of a lone node can lose too, and its marks then disappear together with its records.
-  // Scenario: `a-lone-node-restores-its-records-if-its-cib-loses`.
-  const hasLostMark = local.incomplete.some((node) => !areRecordsIncomplete(records, node));
-  const mayBeReplaced = mayCibBeOlder || hasLostGuard || hasLostMark || areRecordsIncomplete(records, me);
+  const mayBeReplaced = mayCibBeOlder || mayCibBeReplaced(local, records, me);
   const formerRecords = mayBeReplaced ? Object.entries(local.recorded) : [];
   const lostRecords = formerRecords.filter(
     ([volume]) => findNewerDataRecord(records, volume, me) === undefined,
   );
 
   return { ...Object.fromEntries(lostRecords), ...local.unrecorded };
+}
+
+/**
+ * Returns the absence records that this node has seen, and that may have been lost with its CIB.
+ * Scenario: `an-absence-record-survives-the-cib-of-a-lone-node`.
+ */
+export function listLostAbsenceRecords(
+  local: LocalDrbdState,
+  records: DrbdCibState,
+  me: string,
+  mayCibBeOlder: boolean,
+): readonly AbsenceRecord[] {
+  const mayBeReplaced = mayCibBeOlder || mayCibBeReplaced(local, records, me);
+  const formerRecords = [...local.lostAbsences, ...(mayBeReplaced ? local.absences : [])];
+  return formerRecords.filter(({ volume, node }) => findAbsenceRecord(records, volume, node) === undefined);
+}
+
+/** Whether another partition's CIB may have replaced the one that this node has last read. */
+function mayCibBeReplaced(local: LocalDrbdState, records: DrbdCibState, me: string): boolean {
+  const hasLostGuard = local.duty.kind === 'all' && findWriteGuardedVolumes(records, me).kind === 'none';
+  // The CIB of a lone node can lose too, and its marks then disappear together with its records.
+  // Scenario: `a-lone-node-restores-its-records-if-its-cib-loses`.
+  const hasLostMark = local.incomplete.some((node) => !areRecordsIncomplete(records, node));
+
+  return hasLostGuard || hasLostMark || areRecordsIncomplete(records, me);
 }
 
 /** Returns the nodes whose records the CIB marks as incomplete. */

@@ -14,12 +14,18 @@ import { type ConfiguredDrbdDevice, readDevicesFromProcDrbd, readSettingsFromFil
 import { type FencePeerCall, listFencePeerCalls } from './fence-peer-calls.ts';
 import { renewLease } from './lease.ts';
 import {
+  listLostAbsenceRecords,
   listNodesWithIncompleteRecords,
   readLocalDrbdState,
   restorePendingNewerDataRecords,
 } from './local-state.ts';
 import type { Lease } from './rules/lease.ts';
-import { EMPTY_DRBD_CIB_STATE, parseDrbdCibState } from './rules/newer-data-records.ts';
+import {
+  type AbsenceRecord,
+  type DrbdCibState,
+  EMPTY_DRBD_CIB_STATE,
+  parseDrbdCibState,
+} from './rules/newer-data-records.ts';
 import {
   computePendingNewerDataRecords,
   type DrbdNodeFacts,
@@ -49,6 +55,10 @@ export interface DrbdSnapshot extends DrbdNodeFacts {
   readonly recorded: NewerDataSinceMsByVolume;
   /** The nodes whose records the CIB, when last read, marked as incomplete. */
   readonly incomplete: readonly string[];
+  /** The absence records that the CIB had when it was last read. */
+  readonly absences: readonly AbsenceRecord[];
+  /** The absence records that were lost when another partition's CIB replaced this node's. */
+  readonly lostAbsences: readonly AbsenceRecord[];
   /**
    * Whether guests should keep writing even if the loss of a DRBD peer cannot be recorded in the CIB. True
    * during a `gnt-ha pause`, in observe mode, and while Pacemaker is being stopped.
@@ -87,36 +97,62 @@ export async function observeDrbd(
 
   const me = ownName.value;
   const nowMs = env.clock.now();
-
-  // While Pacemaker does not answer, the local state file stands in for the CIB.
-  const local = readLocalDrbdState(env);
   const hasCib = cib.kind === 'ok';
-  const records = hasCib
-    ? parseDrbdCibState(cib.value)
-    : { ...EMPTY_DRBD_CIB_STATE, ahead: listRecordsBlockingPromotion(me, devices, local.rivals) };
-  const guardScope = hasCib ? findWriteGuardedVolumes(records, me) : local.duty;
-  const unrecorded = hasCib
-    ? restorePendingNewerDataRecords(local, records, me, mayCibBeOlder(env, writeQuorum))
-    : local.unrecorded;
-  const facts = { me, nowMs, devices, records, unrecorded };
+  const known = hasCib
+    ? readRecordsFromCib(env, { me, nowMs, devices }, parseDrbdCibState(cib.value), writeQuorum)
+    : readRecordsFromLocalState(env, me, devices);
+  const facts = { me, nowMs, devices, ...known };
 
   return {
     kind: 'ok',
     value: {
       ...facts,
       unrecorded: computePendingNewerDataRecords(facts),
-      recorded: hasCib ? listOwnNewerDataRecords(facts) : local.recorded,
-      incomplete: hasCib ? listNodesWithIncompleteRecords(records) : local.incomplete,
       calls,
       lease: renewed?.lease,
       writeQuorum: hasCib ? writeQuorum : PACEMAKER_IS_SILENT,
-      guardScope,
       isReleased:
         (hasCib && hasActivePause(cib.value, nowMs)) ||
         isForbiddenByObserveMode(ganeti.value.clusterTags, 'control-drbd') ||
         env.files.stat(PACEMAKER_STOPPING_FILE).kind === 'file',
     },
   };
+}
+
+type KnownRecords = Pick<
+  DrbdSnapshot,
+  'records' | 'guardScope' | 'unrecorded' | 'recorded' | 'incomplete' | 'absences' | 'lostAbsences'
+>;
+
+/** Returns the CIB's records, together with those of the local state file that the CIB has lost. */
+function readRecordsFromCib(
+  env: Env,
+  node: Pick<DrbdNodeFacts, 'me' | 'nowMs' | 'devices'>,
+  records: DrbdCibState,
+  writeQuorum: CibWriteQuorumResult,
+): KnownRecords {
+  const { me } = node;
+  const local = readLocalDrbdState(env);
+  const mayBeOlder = mayCibBeOlder(env, writeQuorum);
+  const unrecorded = restorePendingNewerDataRecords(local, records, me, mayBeOlder);
+
+  return {
+    records,
+    guardScope: findWriteGuardedVolumes(records, me),
+    unrecorded,
+    recorded: listOwnNewerDataRecords({ ...node, records, unrecorded }),
+    incomplete: listNodesWithIncompleteRecords(records),
+    absences: records.absences,
+    lostAbsences: listLostAbsenceRecords(local, records, me, mayBeOlder),
+  };
+}
+
+/** Returns the local state file, which stands in for the CIB while Pacemaker does not answer. */
+function readRecordsFromLocalState(env: Env, me: string, devices: readonly LocalDevice[]): KnownRecords {
+  const { rivals, duty, unrecorded, recorded, incomplete, absences, lostAbsences } = readLocalDrbdState(env);
+  const records = { ...EMPTY_DRBD_CIB_STATE, ahead: listRecordsBlockingPromotion(me, devices, rivals) };
+
+  return { records, guardScope: duty, unrecorded, recorded, incomplete, absences, lostAbsences };
 }
 
 /**

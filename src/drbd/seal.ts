@@ -8,15 +8,15 @@ import { DRBD_HELPER_PATH, DRBD_LOCK_FILE, DRBD_METADATA_LOCKS_DIR } from '../en
 import type { EqualizeRequest, GuestsHookAnswer } from '../ganeti/guests-hook.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { actionsOrderedByMaster } from '../permissions/orders.ts';
-import { deleteProperties } from '../permissions/records.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
+import { retireNewerDataRecords } from './absence-records.ts';
 import { MAX_PARALLEL_DEVICES } from './devices.ts';
 import { readLocalDrbdState, updateLocalDrbdState } from './local-state.ts';
 import { toDrbdmetaArgs } from './metadata.ts';
 import { formatGeneration, type Generation, isBitmapEmpty, parseGeneration } from './rules/generation.ts';
-import { formatComparison, toNewerDataPropertyName } from './rules/newer-data-records.ts';
-import { CIB_TIMEOUT_MS, commitCibProperties } from './store.ts';
+import { findNewerDataRecord, formatComparison } from './rules/newer-data-records.ts';
+import { commitCibProperties, queryNewerDataRecords } from './store.ts';
 import { readActiveUsermodeHelper } from './usermode-helper.ts';
 
 type Copy = EqualizeRequest['copies'][number];
@@ -167,5 +167,7 @@ async function forgetNewerData(
   if (isQuorumMissing) return;
 
   // This fails if Pacemaker is stopped here. A record that stays can only block a failover until the next resync.
-  await deleteProperties(env, [toNewerDataPropertyName({ volume, node })], CIB_TIMEOUT_MS);
+  const records = await queryNewerDataRecords(env);
+  const record = records && findNewerDataRecord(records, volume, node);
+  if (records !== undefined && record !== undefined) await retireNewerDataRecords(env, records, [record]);
 }

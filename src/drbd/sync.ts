@@ -9,6 +9,7 @@ import { DRBD_LOCK_FILE, DRBD_POLICY_LOCK_FILE } from '../env/paths.ts';
 import { resumeIoOrSetFencingPolicy } from '../permissions/drbd.ts';
 import { deleteProperties } from '../permissions/records.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
+import { retireNewerDataRecords, storeAbsenceRecords } from './absence-records.ts';
 import {
   type ConfiguredDrbdDevice,
   MAX_PARALLEL_DEVICES,
@@ -106,6 +107,8 @@ async function runRound(
     unrecorded: snapshot.unrecorded,
     recorded: snapshot.recorded,
     incomplete: snapshot.incomplete,
+    absences: snapshot.absences,
+    lostAbsences: snapshot.lostAbsences,
     sealed: keepBindingSeals(readLocalDrbdState(env).sealed, snapshot),
     rivals: listRecordsBlockingPromotion(me, devices, records.ahead),
   });
@@ -121,12 +124,19 @@ async function runRound(
   const answered = await answerDevices(env, snapshot, waiting);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
-  const obsolete = listObsoleteNewerDataRecords(snapshot).map(toNewerDataPropertyName);
+  // A failure ends the round here, because a new write guard would declare this node's records complete.
+  const restored = await storeAbsenceRecords(env, snapshot.lostAbsences);
+  if (restored.kind === 'failed') return restored;
+
+  const retired = await retireNewerDataRecords(env, records, listObsoleteNewerDataRecords(snapshot));
+  const absences = [...snapshot.absences, ...snapshot.lostAbsences, ...(retired.value ?? [])];
+  updateLocalDrbdState(env, { absences, lostAbsences: [] });
+
   // Without the handler a node can write alone unnoticed, so no seal may count when it is enabled again.
   const voidSeals = records.siteHelper === undefined ? records.comparisons.map(toComparisonPropertyName) : [];
-  const cleaned = await deleteProperties(env, [...obsolete, ...voidSeals], CIB_TIMEOUT_MS);
+  const cleaned = await deleteProperties(env, voidSeals, CIB_TIMEOUT_MS);
 
-  const outcome = answered.kind === 'failed' ? answered : cleaned;
+  const outcome = [answered, retired, cleaned].find((step) => step.kind === 'failed') ?? DONE;
   return { kind: 'ok', value: { snapshot: { ...snapshot, cluster: writeQuorum.value }, outcome } };
 }
 

@@ -1,18 +1,25 @@
 // The master's changes to the CIB's records of which DRBD copy is ahead: accepting the loss of a copy's
 // writes, and removing the records of disks that no longer exist.
 
+import { queryAbsentNodes, retireNewerDataRecords } from '../drbd/absence-records.ts';
+import { listObsoleteAbsenceRecords } from '../drbd/rules/absence-records.ts';
 import {
+  type DrbdCibState,
   findNewerDataRecord,
   findPeerNewerDataRecord,
   formatNewerDataRecord,
+  toAbsencePropertyName,
   toComparisonPropertyName,
-  toNewerDataPropertyName,
   WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY,
 } from '../drbd/rules/newer-data-records.ts';
 import { CIB_TIMEOUT_MS, checkQuorumForCibWrite, commitCibProperties } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { type DrbdDisk, readInstancePlacementConfig } from '../ganeti/guest-config.ts';
+import {
+  type DrbdDisk,
+  type InstancePlacementConfig,
+  readInstancePlacementConfig,
+} from '../ganeti/guest-config.ts';
 import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { requestGuestOrDrbdChangeOnNode } from '../permissions/nodes.ts';
 import { deleteProperties, setProperties } from '../permissions/records.ts';
@@ -76,6 +83,7 @@ export async function giveUpUnreplicatedWrites(
 /**
  * Brings the CIB's DRBD state in line with Ganeti's configuration:
  * - Removes the newer-data records of disks that no longer exist on their node.
+ * - Removes the absence records that are no longer needed.
  * - Removes the comparisons of disks that are active again, or belong to no instance.
  * - Updates the list of volumes whose instances are tagged to prefer availability. The nodes need this list,
  *   because only the master knows the tags.
@@ -97,13 +105,17 @@ export async function pruneRecordsAndStoreExemptVolumes(
   const orphaned = records.ahead.filter(
     ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
   );
+  await retireNewerDataRecords(env, records, orphaned);
+
   const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
   const instanceOf = new Map(disks.map(({ volume, instance }) => [volume, instance]));
   const ended = records.comparisons.filter(
     ({ volume }) => config.instance(instanceOf.get(volume) ?? '')?.object.disks_active !== false,
   );
-  const names = [...orphaned.map(toNewerDataPropertyName), ...ended.map(toComparisonPropertyName)];
-  await deleteProperties(env, names, CIB_TIMEOUT_MS);
+  await deleteProperties(env, ended.map(toComparisonPropertyName), CIB_TIMEOUT_MS);
+
+  const inSync = disks.filter(({ instance }) => instances.get(instance)?.mirror === 'in-sync');
+  await pruneAbsenceRecords(env, records, config, inSync);
 
   // Remove a volume from the exempt list only while its mirror is in sync. A node that is cut off still uses
   // the old list, and may be writing to the volume alone without recording that.
@@ -115,6 +127,25 @@ export async function pruneRecordsAndStoreExemptVolumes(
   if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join()) {
     await setProperties(env, [[WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
   }
+}
+
+async function pruneAbsenceRecords(
+  env: Env,
+  records: DrbdCibState,
+  { mirroredVolumes }: InstancePlacementConfig,
+  disksInSync: readonly DrbdDisk[],
+): Promise<void> {
+  if (records.absences.length === 0) return;
+
+  const absentNodes = await queryAbsentNodes(env);
+  if (absentNodes.kind === 'failed') return;
+
+  const obsolete = listObsoleteAbsenceRecords(records, {
+    mirroredVolumes,
+    volumesInSync: new Set(disksInSync.map(({ volume }) => volume)),
+    absentNodes: absentNodes.value,
+  });
+  await deleteProperties(env, obsolete.map(toAbsencePropertyName), CIB_TIMEOUT_MS);
 }
 
 /**

@@ -1,10 +1,10 @@
-// Decides whether a copy may lack writes that its peer has recorded in another partition's CIB. The fence-peer
+// Decides whether a copy may lack writes although this CIB has no newer-data record for them. The fence-peer
 // handler and the master both use these rules, so that the master plans no start that the handler would refuse.
 // See docs/internals/drbd-records.md.
 
 import { type ConnectionHistory, hasConnectedSinceBoot } from './connection-history.ts';
 import type { Device } from './device.ts';
-import { areRecordsIncomplete, type DrbdCibState } from './newer-data-records.ts';
+import { areRecordsIncomplete, type DrbdCibState, findAbsenceRecord } from './newer-data-records.ts';
 import { hasAllRecords, type PartitionSize } from './write-quorum.ts';
 
 /** What a node knows about the completeness of its CIB. */
@@ -21,6 +21,8 @@ export interface RecordCoverageFacts {
 /** One node's copy of a disk. */
 export interface CopyToPromote {
   readonly volume: string;
+  readonly node: string;
+  readonly isPrimary: boolean;
   /** DRBD's disk state, or undefined if the copy is not attached. */
   readonly disk: Device['disk'] | undefined;
   readonly history: ConnectionHistory | undefined;
@@ -43,14 +45,35 @@ export function mayLackPeerRecords(facts: RecordCoverageFacts): boolean {
  * Scenario: `activating-the-disks-does-not-make-a-doubtful-copy-current`.
  */
 export function isDoubtfulCopy(copy: CopyToPromote, facts: RecordCoverageFacts): boolean {
-  const { volume, disk = 'Consistent', history, hasUnrecordedWrites } = copy;
   const { records } = facts;
 
-  const isProtected = records.siteHelper !== undefined && !records.exempt.includes(volume);
+  const isProtected = records.siteHelper !== undefined && !records.exempt.includes(copy.volume);
+  if (!isProtected || copy.hasUnrecordedWrites) return false;
+
+  return mayHaveMissedRecord(copy, facts) || mayHaveLeftMirror(copy, records);
+}
+
+/** Whether the peer's record may be in the CIB of another partition. */
+function mayHaveMissedRecord(copy: CopyToPromote, facts: RecordCoverageFacts): boolean {
+  const { volume, disk = 'Consistent', history } = copy;
   const isUnusedSinceBoot = disk === 'Consistent' && !hasConnectedSinceBoot([history]);
 
   // A record either says which copy is ahead, or shows that an administrator has chosen one.
-  const isNewestCopyKnown = hasUnrecordedWrites || records.ahead.some((record) => record.volume === volume);
+  const isNewestCopyKnown = facts.records.ahead.some((record) => record.volume === volume);
 
-  return isProtected && isUnusedSinceBoot && !isNewestCopyKnown && mayLackPeerRecords(facts);
+  return isUnusedSinceBoot && !isNewestCopyKnown && mayLackPeerRecords(facts);
+}
+
+/**
+ * Whether the mirror may have been rebuilt without this copy. Only an old configuration of Ganeti still uses
+ * such a copy, for example that of a node which was told to run without a majority.
+ */
+function mayHaveLeftMirror({ volume, node, isPrimary }: CopyToPromote, records: DrbdCibState): boolean {
+  const wasAbsent = findAbsenceRecord(records, volume, node) !== undefined;
+
+  const ofVolume = records.ahead.filter((record) => record.volume === volume);
+  const isAhead = ofVolume.some((record) => record.node === node && !record.isGivenUp);
+  const isAccepted = ofVolume.some((record) => record.node !== node && record.isGivenUp);
+
+  return wasAbsent && !isPrimary && !isAhead && !isAccepted;
 }

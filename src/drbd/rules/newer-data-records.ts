@@ -1,5 +1,6 @@
 // The cluster properties that protect against using an outdated DRBD copy:
 // - A newer-data record says that one copy may have writes that its peer lacks.
+// - An absence record says that a node was absent when a newer-data record was deleted.
 // - A write guard is a node's promise to store such a record before it writes without its peer.
 // - A comparison says whether the two copies of a stopped instance were equal, and have been sealed.
 // See docs/internals/drbd-records.md.
@@ -18,6 +19,15 @@ export interface NewerDataRecord {
    * outdated copy may then be promoted.
    */
   readonly isGivenUp: boolean;
+}
+
+/** A record that a node's copy of a disk, if it has one, may be older than the mirror that is in use. */
+export interface AbsenceRecord {
+  readonly volume: string;
+  /** Ganeti's name of the node that was absent when a newer-data record of the volume was deleted. */
+  readonly node: string;
+  /** The time of that newer-data record, in milliseconds since the epoch. */
+  readonly sinceMs: number;
 }
 
 /**
@@ -58,6 +68,7 @@ export interface DrbdCibState {
    */
   readonly guards: ReadonlyMap<string, GuardState>;
   readonly ahead: readonly NewerDataRecord[];
+  readonly absences: readonly AbsenceRecord[];
   readonly comparisons: readonly Comparison[];
   /**
    * The volumes of instances that are tagged to prefer availability. Writes to them continue after the loss
@@ -72,6 +83,7 @@ export const EMPTY_DRBD_CIB_STATE: DrbdCibState = {
   siteHelper: undefined,
   guards: new Map(),
   ahead: [],
+  absences: [],
   comparisons: [],
   exempt: [],
 };
@@ -91,6 +103,8 @@ export const WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY = 'ganeti-ha-drbd-exempt';
 const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 
 const AHEAD_PREFIX = 'ganeti-ha-drbd-ahead-';
+
+const ABSENCE_PREFIX = 'ganeti-ha-drbd-absent-';
 
 const COMPARISON_PREFIX = 'ganeti-ha-drbd-stopped-';
 
@@ -134,6 +148,22 @@ export function formatNewerDataRecord(record: NewerDataRecord): readonly [string
   return [toNewerDataPropertyName(record), `${state} ${formatIsoSeconds(sinceMs)} ${volume} ${node}`];
 }
 
+/** Returns the name of the cluster property that stores an absence record. */
+export function toAbsencePropertyName({ volume, node }: AbsenceRecord): string {
+  return `${ABSENCE_PREFIX}${toSafeName(volume)}-${node}`;
+}
+
+/** Returns the name and the value of the cluster property that stores an absence record. */
+export function formatAbsenceRecord(record: AbsenceRecord): readonly [string, string] {
+  const { volume, node, sinceMs } = record;
+  return [toAbsencePropertyName(record), `absent ${formatIsoSeconds(sinceMs)} ${volume} ${node}`];
+}
+
+function parseAbsence(value: string): AbsenceRecord {
+  const { volume, node, sinceMs } = parseAhead(value);
+  return { volume, node, sinceMs };
+}
+
 function parseAhead(value: string): NewerDataRecord {
   const [state, since = '', volume = '', node = ''] = value.split(' ');
   return { volume, node, sinceMs: Date.parse(since) || 0, isGivenUp: state === 'given-up' };
@@ -149,6 +179,7 @@ function parseAhead(value: string): NewerDataRecord {
 export function parseDrbdCibState(properties: Readonly<Record<string, string>>): DrbdCibState {
   const guards = new Map<string, GuardState>();
   const ahead: NewerDataRecord[] = [];
+  const absences: AbsenceRecord[] = [];
   const comparisons: Comparison[] = [];
 
   for (const [name, value] of Object.entries(properties)) {
@@ -159,13 +190,22 @@ export function parseDrbdCibState(properties: Readonly<Record<string, string>>):
       );
     } else if (name.startsWith(AHEAD_PREFIX)) {
       ahead.push(parseAhead(value));
+    } else if (name.startsWith(ABSENCE_PREFIX)) {
+      absences.push(parseAbsence(value));
     } else if (name.startsWith(COMPARISON_PREFIX)) {
       comparisons.push(parseComparison(value));
     }
   }
 
   const exempt = properties[WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY]?.match(/\S+/g) ?? [];
-  return { siteHelper: properties[FENCE_PEER_HANDLER_PROPERTY], guards, ahead, comparisons, exempt };
+  return {
+    siteHelper: properties[FENCE_PEER_HANDLER_PROPERTY],
+    guards,
+    ahead,
+    absences,
+    comparisons,
+    exempt,
+  };
 }
 
 /**
@@ -189,6 +229,15 @@ export function findNewerDataRecord(
   node: string,
 ): NewerDataRecord | undefined {
   return ahead.find((record) => record.volume === volume && record.node === node);
+}
+
+/** Returns the record that `node` was absent when a newer-data record of `volume` was deleted. */
+export function findAbsenceRecord(
+  { absences }: DrbdCibState,
+  volume: string,
+  node: string,
+): AbsenceRecord | undefined {
+  return absences.find((record) => record.volume === volume && record.node === node);
 }
 
 /**

@@ -14,6 +14,7 @@ import {
 import { isDoubtfulCopy, mayLackPeerRecords } from '../../drbd/rules/doubtful-copies.ts';
 import {
   type DrbdCibState,
+  findAbsenceRecord,
   findNewerDataRecord,
   hasSealRecord,
   mustRecordUnreplicatedWrites,
@@ -138,9 +139,17 @@ function judgeWithoutPeerRecord(
   // The fence-peer handler cannot ask the peer, and refuses such a copy unless the two connect.
   // Scenario: `a-doubtful-copy-waits-for-a-peer-that-answers-outside-the-cluster`.
   const canConnect = peer !== undefined && !facts.offlineNodes.includes(peerNode);
-  const hasUnrecordedWrites = local.unrecordedSinceMs !== undefined;
-  const copy = { volume, disk: local.device?.disk, history: local.history, hasUnrecordedWrites };
-  if (!canConnect && isDoubtfulCopy(copy, coverage)) return { kind: 'doubtful' };
+  const copy = {
+    volume,
+    node,
+    isPrimary: local.device?.role === 'Primary',
+    disk: local.device?.disk,
+    history: local.history,
+    hasUnrecordedWrites: local.unrecordedSinceMs !== undefined,
+  };
+  if (!canConnect && isDoubtfulCopy(copy, coverage)) {
+    return { kind: 'doubtful', sinceMs: findAbsenceRecord(records, volume, node)?.sinceMs };
+  }
 
   const diskFacts = { volume, local, records, mayLackRecords, hasPeerAnswered: peer !== undefined };
   return node === primary ? judgePrimaryDisk(facts, diskFacts) : judgeSecondaryDisk(facts, diskFacts);

@@ -1,17 +1,19 @@
-// Only one of two nodes boots after both were off. The steps follow docs/how-to/two-nodes.md.
+// Only one node boots after all were off. The steps follow docs/how-to/two-nodes.md and add-remove-nodes.md.
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, listenToGuests, qemuStates } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
-import { readRecords, waitForGuards } from '../storage/records.ts';
+import { fullName } from '../network.ts';
+import { readRecords, waitForAheadRecords, waitForGuards } from '../storage/records.ts';
 import { waitForStatus } from './guest-drills.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
 import { acceptOldCopy, runStep, waitUntilSucceeds } from './steps.ts';
 
 const openPair = () => openOwnLab(2, { realGuests: true, blockStorage: true });
+const openThree = () => openOwnLab(3, { realGuests: true, blockStorage: true });
 
 /** Arms the cluster, starts the DRBD guest `db` on h1, and returns the client that hears its writes. */
 async function startGuest(lab: Lab, t: TestContext) {
@@ -77,5 +79,38 @@ testInLab(
     await runStep(lab, 'h1', 'gnt-cluster master-failover --no-voting --yes-do-it');
     await runStep(lab, 'h1', 'corosync-quorumtool -s | grep -E "Quorate: +No"');
     await assertPromotionRefused(lab);
+  },
+);
+
+testInLab(
+  'the old copy of a rebuilt mirror is not promoted when the majority returns',
+  openThree,
+  async (lab, t) => {
+    const client = await startGuest(lab, t);
+    await runStep(lab, 'h1', 'gnt-cluster add-tags ocf:repair:mirror-wait:0');
+
+    await lab.kill('h1');
+    await client.waitUntilHeard('db', { on: 'h2', timeoutMs: 300_000 });
+    await waitUntilSucceeds(lab, 'h3', 'grep ds:UpToDate/UpToDate /proc/drbd');
+    await waitForAheadRecords(lab, [], 'h2');
+
+    await Promise.all(['h2', 'h3'].map((host) => lab.kill(host)));
+    await bootAlone(lab);
+    await runStep(lab, 'h1', 'corosync-quorumtool -e 1');
+    await waitUntilSucceeds(lab, 'h1', 'grep h2 /var/lib/ganeti/ssconf_offline_nodes');
+
+    await lab.boot('h3');
+    await waitForStatus(lab, /GNH109/);
+    await waitUntilSucceeds(lab, 'h1', 'crm_mon -1 | grep "Online:.* h3"');
+    const { ahead, absences } = await readRecords(lab, 'h1');
+    assert.deepEqual(ahead, []);
+    assert.deepEqual(
+      absences.map(({ node }) => node),
+      [fullName('h1')],
+    );
+
+    await assertPromotionRefused(lab);
+    await waitForStatus(lab, /GNH434 db/);
+    assert.deepEqual(await qemuStates(lab, 'db'), {});
   },
 );

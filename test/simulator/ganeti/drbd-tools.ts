@@ -173,10 +173,11 @@ function hasOwnWrites(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
   return state !== 'behind' && states.some((other) => other !== state);
 }
 
-/** Returns the output of `drbdmeta get-gi`. All copies descend from the same generation. */
+/** Returns the output of `drbdmeta get-gi`. The copies of a mirror descend from the same generation. */
 function formatGeneration(ganeti: Ganeti, on: GanetiHost, name: string): string {
   const none = '0'.repeat(16);
-  const shared = `${'A'.repeat(15)}${Number(on.roleBits.has(name))}`;
+  const hasLeftMirror = ganeti.mirrors.get(name)?.some((node) => ganeti.findHost(node) === on) === false;
+  const shared = `${(hasLeftMirror ? 'B' : 'A').repeat(15)}${Number(on.roleBits.has(name))}`;
   const hasNewUuid = on.peerOutdated.has(name) || hasOwnWrites(ganeti, on, name);
   const uuids = hasNewUuid ? ['C'.repeat(16), shared] : [shared, none];
 

@@ -73,7 +73,7 @@ export function aheadOn(node: string, isGivenUp = false, volume = VOLUME): Newer
 /** The records of an armed cluster in which `a` and `b` have promised. */
 export function armedWith(...ahead: readonly NewerDataRecord[]): DrbdCibState {
   const guards = new Map(['a', 'b'].map((node) => [node, 'guarded'] as const));
-  return { siteHelper: '/bin/true', guards, ahead, comparisons: [], exempt: [] };
+  return { siteHelper: '/bin/true', guards, ahead, absences: [], comparisons: [], exempt: [] };
 }
 
 /** The records of an armed cluster in which no node is guarded, and the copies of `VOLUME` were sealed. */

@@ -7,10 +7,13 @@ import {
   isDoubtfulCopy,
   type RecordCoverageFacts,
 } from '../../../../src/drbd/rules/doubtful-copies.ts';
+import type { NewerDataRecord } from '../../../../src/drbd/rules/newer-data-records.ts';
 import { aheadOn, armedWith, SINCE_MS, VOLUME } from '../devices.ts';
 
 const BOOTED_ALONE: CopyToPromote & RecordCoverageFacts = {
   volume: VOLUME,
+  node: 'a',
+  isPrimary: false,
   disk: 'Consistent',
   history: undefined,
   hasUnrecordedWrites: false,
@@ -50,6 +53,29 @@ describe('a copy that waits for its promotion', () => {
     ['is doubtful before it is attached', { disk: undefined }, true],
   ] as const) {
     const facts = { ...BOOTED_ALONE, ...given };
+    it(title, () => assert.equal(isDoubtfulCopy(facts, facts), expected));
+  }
+});
+
+describe('a copy in a majority whose node was absent when a newer-data record was deleted', () => {
+  const absences = [{ volume: VOLUME, node: 'a', sinceMs: SINCE_MS }];
+  const withRecords = (...ahead: readonly NewerDataRecord[]) => ({
+    records: { ...armedWith(...ahead), absences },
+  });
+
+  for (const [title, given, expected] of [
+    ['is doubtful', {}, true],
+    ['is doubtful even if it was connected earlier', { disk: 'UpToDate', history: CONNECTED }, true],
+    ['is doubtful if another copy is ahead', withRecords(aheadOn('c')), true],
+    ['is doubtful if its own writes were given up', withRecords(aheadOn('a', true)), true],
+    ['is doubtful if only another volume is ahead on its node', withRecords(aheadOn('a', false, 'x')), true],
+    ['is trusted if it is recorded as ahead', withRecords(aheadOn('a'), aheadOn('a', true, 'x')), false],
+    ["is trusted if its peer's writes were given up", withRecords(aheadOn('b', true), aheadOn('c')), false],
+    ['is trusted if it is primary, so that a running guest is not suspended', { isPrimary: true }, false],
+    ['is trusted if the absent node was another one', { node: 'b' }, false],
+    ['is trusted if the record was about another volume', { volume: 'x' }, false],
+  ] as const) {
+    const facts = { ...BOOTED_ALONE, ...MAJORITY, ...withRecords(), ...given };
     it(title, () => assert.equal(isDoubtfulCopy(facts, facts), expected));
   }
 });
