@@ -80,6 +80,15 @@ const STOPPED: Scope = {
   hasShortPauses: false,
 };
 
+/** Histories in which the master's configuration still has a mirror that was rebuilt on other nodes. */
+const OUTDATED: Scope = {
+  name: 'outdated',
+  kinds: ['power-off', 'carry-on-outdated', 'boot'],
+  steps: 3,
+  hasAll: false,
+  hasShortPauses: false,
+};
+
 /** Returns the scopes of the default run. Each further step multiplies the time by three, or by ten with all outages. */
 export function listScopes({ nodes, isArmed, variant }: HistoryCluster): readonly Scope[] {
   // One of two nodes that boots alone does nothing until the administrator lets it carry on.
@@ -96,7 +105,7 @@ export function listScopes({ nodes, isArmed, variant }: HistoryCluster): readonl
     { name: 'quick-power', ...power, hasShortPauses: true, steps: { 2: 4, 3: 3 }[nodes] ?? 2 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
     ...(isArmed ? [COLD_START, POWER_ON] : []),
-    ...(isArmed && nodes === 3 ? [GATE, STOPPED] : []),
+    ...(isArmed && nodes === 3 ? [GATE, STOPPED, OUTDATED] : []),
     ...(isArmed && nodes === 5 ? [RACK] : []),
     ...(nodes === 3 ? [JOBS] : []),
     { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },

@@ -57,6 +57,10 @@ const STEP_KINDS = {
     act: (run, { name }) => run.type(`gnt-ha ${findConsole(run)?.name} readmit ${name}`),
   },
   'carry-on': { isPossible: mayCarryOn, act: carryOn },
+  'carry-on-outdated': {
+    isPossible: (run, { on, name }) => !on && run.sim.ganeti.isOffline(name),
+    act: carryOnOutdated,
+  },
   pause: {
     isPossible: (run, host) => host === findConsole(run) && !isPaused(host, run.nowMs, 0),
     act: (run, { name }) => run.type(`gnt-ha ${name} pause --reason history`),
@@ -282,6 +286,16 @@ function mayCarryOn(run: Run, host: SimHost): boolean {
   // Without a majority, the manual asks for "a node that was running when the others failed".
   const isUpToDate = ganeti.configOf(host.name)?.serial_no === ganeti.validConfig().serial_no;
   return world.hosts.length === 2 || (isUpToDate && !ganeti.isOffline(host.name));
+}
+
+/** The working nodes lose their power. Against the manual's advice, a node that was down carries on alone. */
+async function carryOnOutdated(run: Run, host: SimHost): Promise<void> {
+  const working = run.sim.world.hosts.filter(({ on }) => on);
+  for (const { name } of working) run.type(`power-off ${name}`);
+
+  run.type(`power-on ${host.name}`);
+  await run.wait(60_000);
+  await carryOn(run, host);
 }
 
 /** Follows two-nodes.md, add-remove-nodes.md or recover.md in docs/how-to, whichever applies. */

@@ -17,8 +17,8 @@ import {
   getNodeEntry,
   prerequisiteError,
 } from './instances.ts';
-import { getPeerTimeoutLeftMs, settleMirrors } from './mirrors.ts';
-import { OpcodeError, type Operation } from './state.ts';
+import { getPeerTimeoutLeftMs, setMirror, settleMirrors } from './mirrors.ts';
+import { type Ganeti, OpcodeError, type Operation } from './state.ts';
 
 /** Executes OP_INSTANCE_STARTUP. */
 export async function startInstance(operation: Operation): Promise<null> {
@@ -132,6 +132,7 @@ export async function assembleDisks(
   };
 
   const isOffline = getNodeEntry(operation, secondary).offline;
+  if (!isOffline) followConfiguration(ganeti, name, [primary, secondary]);
   const isSecondaryActive = isOffline ? false : await activate(secondary);
   const isPrimaryActive = await activate(primary);
 
@@ -200,6 +201,12 @@ async function markDisks(operation: Operation, name: string, isActive: boolean):
   await operation.save(
     withInstance(operation.config(), { ...entry, disks_active: isActive }, operation.now()),
   );
+}
+
+/** Connects a mirror between the configured nodes. After a fork, these may not be the ones that it had last. */
+function followConfiguration(ganeti: Ganeti, name: string, nodes: readonly string[]): void {
+  const isUnchanged = nodes.every((node) => ganeti.mirrors.get(name)?.includes(node));
+  if (!isUnchanged) setMirror(ganeti, name, nodes);
 }
 
 /** Removes the DRBD devices of an instance. A device stays if a process has it open, or its node does not answer. */

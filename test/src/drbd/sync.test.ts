@@ -15,6 +15,7 @@ import { formatProblem } from '../../../src/problems/problem.ts';
 import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { KVM_DIR } from '../instances/qmp-server.ts';
+import { VOLUME } from './devices.ts';
 import {
   DrbdHost,
   GUARDED,
@@ -137,6 +138,74 @@ describe('a primary that has lost its peer', () => {
     host.setState('primary');
     await syncNewerDataRecordsToCib(host.env, 'handler');
     assert.equal(host.properties.has(OWN), false);
+  });
+});
+
+describe('a node whose mirror is in sync again while another node is absent', () => {
+  const ABSENCE = `drbd-absent-${VOLUME}-c`;
+
+  async function resyncWithoutC(): Promise<DrbdHost> {
+    const host = await settled();
+    await losePeer(host);
+    host.nodes = { a: {}, b: {}, c: { online: false } };
+    host.setState('primary');
+    host.changes.length = 0;
+    return host;
+  }
+
+  /** Returns a node that has stored an absence record, after a CIB without it has replaced its own. */
+  async function loseAbsenceRecord(): Promise<DrbdHost> {
+    const host = await resyncWithoutC();
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    host.properties.delete(ABSENCE);
+    host.properties.set('drbd-guard-a', 'incomplete');
+    host.changes.length = 0;
+    return host;
+  }
+
+  it('stores an absence record before it deletes its own record', async () => {
+    const host = await resyncWithoutC();
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    assert.deepEqual(host.changes, [`set ${ABSENCE} absent`, `delete ${OWN}`]);
+  });
+
+  it('keeps its record if it cannot store the absence record', async () => {
+    const host = Object.assign(await resyncWithoutC(), { failing: /--xml-pipe/ });
+    const outcome = await syncNewerDataRecordsToCib(host.env, 'all');
+    assert.deepEqual([outcome.kind, host.changes], ['failed', []]);
+  });
+
+  it('restores a lost absence record before it ends the state "incomplete"', async () => {
+    const host = await loseAbsenceRecord();
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    assert.deepEqual(host.changes, [`set ${ABSENCE} absent`, 'set drbd-guard-a guarded', RAISE]);
+  });
+
+  it('does not try to set its guard while it cannot restore that record', async () => {
+    const host = Object.assign(await loseAbsenceRecord(), { failing: /--xml-pipe/ });
+    host.commands.length = 0;
+
+    const outcome = await syncNewerDataRecordsToCib(host.env, 'all');
+
+    const writes = host.commands.filter((line) => line.includes('--xml-pipe'));
+    assert.deepEqual([outcome.kind, writes.length], ['failed', 1]);
+  });
+
+  it('remembers a lost absence record until it has write quorum', async () => {
+    const host = await loseAbsenceRecord();
+    host.properties.delete('drbd-guard-a');
+    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'no quorum' }).env, 'all');
+    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
+    assert.equal(host.properties.has(ABSENCE), true);
+  });
+
+  it('does not restore an absence record that the master has deleted', async () => {
+    const host = await loseAbsenceRecord();
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    host.properties.delete(ABSENCE);
+    await syncNewerDataRecordsToCib(host.env, 'all');
+    assert.equal(host.properties.has(ABSENCE), false);
   });
 });
 
