@@ -11,6 +11,7 @@ import { waitForStatus } from './guest-drills.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
 import { acceptOldCopy, runStep, waitUntilSucceeds } from './steps.ts';
+import { runWithoutMajority } from './without-majority.ts';
 
 const openPair = () => openOwnLab(2, { realGuests: true, blockStorage: true });
 const openThree = () => openOwnLab(3, { realGuests: true, blockStorage: true });
@@ -96,8 +97,7 @@ testInLab(
 
     await Promise.all(['h2', 'h3'].map((host) => lab.kill(host)));
     await bootAlone(lab);
-    await runStep(lab, 'h1', 'corosync-quorumtool -e 1');
-    await waitUntilSucceeds(lab, 'h1', 'grep h2 /var/lib/ganeti/ssconf_offline_nodes');
+    await runWithoutMajority(lab, 'h1', ['h2', 'h3'], 'db');
 
     await lab.boot('h3');
     await waitForStatus(lab, /GNH109/);

@@ -11,6 +11,7 @@ import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndReadmit, bootAndWait, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
 import { assertNeverRestarted, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
+import { acceptOldCopy } from './steps.ts';
 import { runWithoutMajority } from './without-majority.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
@@ -45,6 +46,7 @@ drill(
     await Promise.all(dead.map((host) => lab.kill(host)));
     await waitForNodeRoleStopped(lab, third);
     await runWithoutMajority(lab, third, dead, 'db');
+    await acceptOldCopy(lab, third, 'db');
     await Promise.all(['shop', 'db', 'wiki'].map((name) => client.waitUntilHeard(name, { on: third })));
     assertNeverRestarted(client, 'wiki');
 
@@ -100,6 +102,7 @@ for (const when of ['together with it', 'before it'] as const) {
       await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
       await waitForNodeRoleStopped(lab, third);
       await runWithoutMajority(lab, third, dead, 'db');
+      await acceptOldCopy(lab, third, 'db');
       await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name, { on: third })));
 
       await lab.setBmcState({ dead: [] });

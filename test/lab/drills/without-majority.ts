@@ -3,12 +3,11 @@
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
-import { acceptOldCopy } from './steps.ts';
 
 /**
  * Runs the documented commands that let `survivor` continue without the `dead` nodes.
  *
- * @param doubtful A DRBD instance that must wait for consent, and then gets it.
+ * @param doubtful A DRBD instance that must wait for consent.
  */
 export async function runWithoutMajority(
   lab: Lab,
@@ -29,6 +28,5 @@ export async function runWithoutMajority(
 
   if (doubtful !== undefined) {
     assert.match(stdout + stderr, RegExp(`${doubtful}\\S* needs your decision`));
-    await acceptOldCopy(lab, survivor, doubtful);
   }
 }
