@@ -97,7 +97,7 @@ testInLab(
 
     await Promise.all(['h2', 'h3'].map((host) => lab.kill(host)));
     await bootAlone(lab);
-    await runWithoutMajority(lab, 'h1', ['h2', 'h3'], 'db');
+    await runWithoutMajority(lab, 'h1', ['h2', 'h3']);
 
     await lab.boot('h3');
     await waitForStatus(lab, /GNH109/);
