@@ -1,23 +1,33 @@
-// Deletes newer-data records without forgetting that an absent node may still have an old copy.
+// Stores and deletes the absence records, which say that an absent node may still have an old copy.
 // See docs/internals/drbd-records.md.
 
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { DRBD_MIRRORS_FILE } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { deleteProperties, setProperties } from '../permissions/records.ts';
-import { listAbsenceRecordsToStore, listAbsentNodes } from './rules/absence-records.ts';
+import { readStateFile } from '../state/state-file.ts';
+import {
+  type AbsenceFacts,
+  listAbsenceRecordsToStore,
+  listAbsentNodes,
+  listDepartures,
+  listObsoleteAbsenceRecords,
+  type MirrorNodes,
+} from './rules/absence-records.ts';
 import {
   type AbsenceRecord,
   type DrbdCibState,
   formatAbsenceRecord,
   type NewerDataRecord,
+  toAbsencePropertyName,
   toNewerDataPropertyName,
 } from './rules/newer-data-records.ts';
 import { CIB_TIMEOUT_MS, PACEMAKER_IS_SILENT } from './store.ts';
 
 /** Returns Ganeti's names of the nodes that are offline in Ganeti or in Pacemaker. */
-export async function queryAbsentNodes(env: Env): Promise<Result<readonly string[]>> {
+async function queryAbsentNodes(env: Env): Promise<Result<readonly string[]>> {
   const ssconf = readSsconf(env.files);
   if (ssconf.kind !== 'ok') return failure(`${ssconf.file} is ${ssconf.kind}`);
 
@@ -32,6 +42,11 @@ export async function storeAbsenceRecords(env: Env, absences: readonly AbsenceRe
   if (absences.length === 0) return DONE;
 
   return await setProperties(env, absences.map(formatAbsenceRecord), CIB_TIMEOUT_MS);
+}
+
+/** Deletes absence records from the CIB. */
+export function deleteAbsenceRecords(env: Env, absences: readonly AbsenceRecord[]): Promise<Attempt> {
+  return deleteProperties(env, absences.map(toAbsencePropertyName), CIB_TIMEOUT_MS);
 }
 
 /**
@@ -56,4 +71,43 @@ export async function retireNewerDataRecords(
 
   const deleted = await deleteProperties(env, obsolete.map(toNewerDataPropertyName), CIB_TIMEOUT_MS);
   return deleted.kind === 'failed' ? deleted : { kind: 'ok', value: absences };
+}
+
+/**
+ * Records the copies that have left an absent node since the master's previous call, and deletes the absence
+ * records that are obsolete. After a failure, the next call finds the same changes again.
+ */
+export async function updateAbsenceRecords(
+  env: Env,
+  records: DrbdCibState,
+  observed: Pick<AbsenceFacts, 'mirrors' | 'volumesInSync' | 'volumesInUse'>,
+): Promise<void> {
+  const { mirrors } = observed;
+  const previousMirrors = readPreviousMirrors(env);
+  const text = formatMirrors(mirrors);
+  const isUnchanged = previousMirrors !== undefined && formatMirrors(previousMirrors) === text;
+  if (isUnchanged && records.absences.length === 0) return;
+
+  const absentNodes = await queryAbsentNodes(env);
+  if (absentNodes.kind === 'failed') return;
+
+  const facts = {
+    ...observed,
+    previousMirrors: previousMirrors ?? mirrors,
+    absentNodes: absentNodes.value,
+    nowMs: env.clock.now(),
+  };
+  const stored = await storeAbsenceRecords(env, listDepartures(records, facts));
+  const deleted = await deleteAbsenceRecords(env, listObsoleteAbsenceRecords(records, facts));
+  if (stored.kind === 'done' && deleted.kind === 'done') env.files.write(DRBD_MIRRORS_FILE, text);
+}
+
+function formatMirrors(mirrors: MirrorNodes): string {
+  return JSON.stringify({ mirrors: [...mirrors] });
+}
+
+function readPreviousMirrors(env: Env): MirrorNodes | undefined {
+  type Saved = { readonly mirrors: readonly (readonly [string, readonly string[]])[] };
+  const saved = readStateFile<Saved>(env, DRBD_MIRRORS_FILE, { mirrors: Array.isArray });
+  return saved && new Map(saved.mirrors);
 }

@@ -10,9 +10,9 @@ import {
   type AbsenceRecord,
   areRecordsIncomplete,
   type DrbdCibState,
-  findAbsenceRecord,
   findNewerDataRecord,
   type NewerDataRecord,
+  toAbsencePropertyName,
 } from './rules/newer-data-records.ts';
 import {
   findWriteGuardedVolumes,
@@ -42,7 +42,14 @@ interface LocalDrbdState {
 }
 
 const ABSENCES = v.fallback(
-  v.array(v.object({ volume: v.string(), node: v.string(), sinceMs: v.number() })),
+  v.array(
+    v.object({
+      kind: v.picklist(['absent', 'left']),
+      volume: v.string(),
+      node: v.string(),
+      sinceMs: v.number(),
+    }),
+  ),
   [],
 );
 
@@ -129,7 +136,8 @@ export function listLostAbsenceRecords(
 ): readonly AbsenceRecord[] {
   const mayBeReplaced = mayCibBeOlder || mayCibBeReplaced(local, records, me);
   const formerRecords = [...local.lostAbsences, ...(mayBeReplaced ? local.absences : [])];
-  return formerRecords.filter(({ volume, node }) => findAbsenceRecord(records, volume, node) === undefined);
+  const stored = new Set(records.absences.map(toAbsencePropertyName));
+  return formerRecords.filter((record) => !stored.has(toAbsencePropertyName(record)));
 }
 
 /** Whether another partition's CIB may have replaced the one that this node has last read. */

@@ -179,6 +179,8 @@ export interface ObservedMirror {
   readonly badCopies?: readonly UnusableDrbdCopy[] | undefined;
   /** The DRBD copy with newer data that an administrator or a policy tag has agreed to discard. */
   readonly givenUp?: { readonly node: string; readonly sinceMs: number };
+  /** Whether the guest does not run, and has used a newer mirror than the one in the master's configuration. */
+  readonly isReplaced?: true;
   /** Why DRBD will not reconnect although both nodes answer: a device is missing, or has stopped trying. */
   readonly apart?: 'no-device' | 'stand-alone';
   /** Whether DRBD on the secondary node still shows a connection to a primary node that is dead. */

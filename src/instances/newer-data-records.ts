@@ -1,25 +1,25 @@
 // The master's changes to the CIB's records of which DRBD copy is ahead: accepting the loss of a copy's
 // writes, and removing the records of disks that no longer exist.
 
-import { queryAbsentNodes, retireNewerDataRecords } from '../drbd/absence-records.ts';
-import { listObsoleteAbsenceRecords } from '../drbd/rules/absence-records.ts';
+import {
+  deleteAbsenceRecords,
+  retireNewerDataRecords,
+  updateAbsenceRecords,
+} from '../drbd/absence-records.ts';
+import { findReplacedMirrorRecord } from '../drbd/rules/doubtful-copies.ts';
 import {
   type DrbdCibState,
   findNewerDataRecord,
   findPeerNewerDataRecord,
   formatNewerDataRecord,
-  toAbsencePropertyName,
+  type NewerDataRecord,
   toComparisonPropertyName,
   WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY,
 } from '../drbd/rules/newer-data-records.ts';
 import { CIB_TIMEOUT_MS, checkQuorumForCibWrite, commitCibProperties } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import {
-  type DrbdDisk,
-  type InstancePlacementConfig,
-  readInstancePlacementConfig,
-} from '../ganeti/guest-config.ts';
+import { type DrbdDisk, readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { requestGuestOrDrbdChangeOnNode } from '../permissions/nodes.ts';
 import { deleteProperties, setProperties } from '../permissions/records.ts';
@@ -57,16 +57,10 @@ export async function giveUpUnreplicatedWrites(
     const writeQuorum = await checkQuorumForCibWrite(env);
     if (writeQuorum.kind === 'failed') return writeQuorum;
 
-    const givenUp = disks.map(({ volume }) =>
-      formatNewerDataRecord({
-        volume,
-        node: aheadNode,
-        sinceMs: sinceMs ?? env.clock.now(),
-        isGivenUp: true,
-      }),
-    );
-    const committed = await commitCibProperties(env, givenUp);
-    if (committed.kind === 'failed') return committed;
+    const volumes = disks.map(({ volume }) => volume);
+    const writes = { node: aheadNode, sinceMs: sinceMs ?? env.clock.now() };
+    const recorded = await recordConsent(env, records, volumes, node, writes);
+    if (recorded.kind === 'failed') return recorded;
   }
 
   const request = { kind: 'accept-outdated', copies: toDrbdMetadataLocations(disks) } as const;
@@ -80,10 +74,36 @@ export async function giveUpUnreplicatedWrites(
   return result.value.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
 }
 
+/** Marks the writes of all copies but the `chosen` node's as given up, and ends the doubt about that mirror. */
+async function recordConsent(
+  env: Env,
+  records: DrbdCibState,
+  volumes: readonly string[],
+  chosen: string,
+  peerWrites: Pick<NewerDataRecord, 'node' | 'sinceMs'>,
+): Promise<Attempt> {
+  const nodes = [chosen, peerWrites.node];
+  const ofPeer = volumes.map((volume) => ({ volume, ...peerWrites }));
+  const outsideMirror = records.ahead.filter(
+    ({ volume, node }) => volumes.includes(volume) && !nodes.includes(node),
+  );
+
+  const givenUp = [...ofPeer, ...outsideMirror].map((record) =>
+    formatNewerDataRecord({ ...record, isGivenUp: true }),
+  );
+  const committed = await commitCibProperties(env, givenUp);
+  if (committed.kind === 'failed') return committed;
+
+  const absences = records.absences.filter(
+    ({ volume, node }) => volumes.includes(volume) && nodes.includes(node),
+  );
+  return await deleteAbsenceRecords(env, absences);
+}
+
 /**
  * Brings the CIB's DRBD state in line with Ganeti's configuration:
  * - Removes the newer-data records of disks that no longer exist on their node.
- * - Removes the absence records that are no longer needed.
+ * - Updates the absence records.
  * - Removes the comparisons of disks that are active again, or belong to no instance.
  * - Updates the list of volumes whose instances are tagged to prefer availability. The nodes need this list,
  *   because only the master knows the tags.
@@ -102,9 +122,12 @@ export async function pruneRecordsAndStoreExemptVolumes(
   const config = access?.config ?? readInstancePlacementConfig(env).value;
   if (config === undefined) return;
 
-  const orphaned = records.ahead.filter(
-    ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
-  );
+  // A configuration that still has a replaced mirror does not know which nodes have the disk.
+  const mirrors = config.mirroredVolumes;
+  const orphaned = records.ahead.filter(({ volume, node }) => {
+    const nodes = mirrors.get(volume) ?? [];
+    return !nodes.includes(node) && findReplacedMirrorRecord(records, volume, nodes) === undefined;
+  });
   await retireNewerDataRecords(env, records, orphaned);
 
   const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
@@ -115,7 +138,12 @@ export async function pruneRecordsAndStoreExemptVolumes(
   await deleteProperties(env, ended.map(toComparisonPropertyName), CIB_TIMEOUT_MS);
 
   const inSync = disks.filter(({ instance }) => instances.get(instance)?.mirror === 'in-sync');
-  await pruneAbsenceRecords(env, records, config, inSync);
+  const inUse = disks.filter(({ instance }) => instances.get(instance)?.state.kind === 'running');
+  await updateAbsenceRecords(env, records, {
+    mirrors,
+    volumesInSync: new Set(inSync.map(({ volume }) => volume)),
+    volumesInUse: new Set(inUse.map(({ volume }) => volume)),
+  });
 
   // Remove a volume from the exempt list only while its mirror is in sync. A node that is cut off still uses
   // the old list, and may be writing to the volume alone without recording that.
@@ -127,25 +155,6 @@ export async function pruneRecordsAndStoreExemptVolumes(
   if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join()) {
     await setProperties(env, [[WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
   }
-}
-
-async function pruneAbsenceRecords(
-  env: Env,
-  records: DrbdCibState,
-  { mirroredVolumes }: InstancePlacementConfig,
-  disksInSync: readonly DrbdDisk[],
-): Promise<void> {
-  if (records.absences.length === 0) return;
-
-  const absentNodes = await queryAbsentNodes(env);
-  if (absentNodes.kind === 'failed') return;
-
-  const obsolete = listObsoleteAbsenceRecords(records, {
-    mirroredVolumes,
-    volumesInSync: new Set(disksInSync.map(({ volume }) => volume)),
-    absentNodes: absentNodes.value,
-  });
-  await deleteProperties(env, obsolete.map(toAbsencePropertyName), CIB_TIMEOUT_MS);
 }
 
 /**

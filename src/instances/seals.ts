@@ -2,6 +2,7 @@
 // be used without the other, until the disks are activated again.
 // See "Sealing a stopped mirror" in docs/internals/drbd-records.md.
 
+import { deleteAbsenceRecords } from '../drbd/absence-records.ts';
 import { canEqualizeInOrder, type Generations } from '../drbd/rules/generation.ts';
 import { type DrbdCibState, formatComparison, hasSealRecord } from '../drbd/rules/newer-data-records.ts';
 import { areSealsAllowed, withdrawSeals } from '../drbd/seal.ts';
@@ -98,9 +99,26 @@ export async function sealStoppedMirror(env: Env, instance: string): Promise<Att
   // The daemon holds no lock on the instance, so a job may have used the disks in the meantime.
   if (readStoppedMirror(env, instance)?.serial !== serial) return failure('the instance has just changed');
 
+  if (ends.length > 0) await clearAbsences(env, mirror);
+
   const isSealed = maySeal && ends.length > 0;
   const results = volumes.map((volume) => formatComparison({ volume, serial, isSealed }));
   return await setProperties(env, results, CIB_TIMEOUT_MS);
+}
+
+/**
+ * Deletes the records that a node of this mirror may have missed a resync, because its copy equals its peer's.
+ * Scenario: `an-absence-record-ends-when-the-stopped-copies-are-equal`.
+ */
+async function clearAbsences(env: Env, { volumes, nodes }: StoppedMirror): Promise<void> {
+  // Read the records again, because the sealing may have added some.
+  const records = await queryNewerDataRecords(env);
+  const names = nodes.map(({ name }) => name);
+  const disproved = (records?.absences ?? []).filter(
+    ({ kind, volume, node }) => kind === 'absent' && volumes.includes(volume) && names.includes(node),
+  );
+
+  await deleteAbsenceRecords(env, disproved);
 }
 
 /** One node's copies of an instance's disks. */

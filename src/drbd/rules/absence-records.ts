@@ -40,30 +40,63 @@ export function listAbsenceRecordsToStore(
   const earliestMsByVolume = new Map(latestFirst.map(({ volume, sinceMs }) => [volume, sinceMs]));
 
   return [...earliestMsByVolume]
-    .flatMap(([volume, sinceMs]) => absentNodes.map((node) => ({ volume, node, sinceMs })))
+    .flatMap(([volume, sinceMs]) =>
+      absentNodes.map((node) => ({ kind: 'absent', volume, node, sinceMs }) as const),
+    )
     .filter(({ volume, node }) => findAbsenceRecord(records, volume, node) === undefined);
 }
 
+/** The nodes of each DRBD disk in Ganeti's configuration, by volume. */
+export type MirrorNodes = ReadonlyMap<string, readonly string[]>;
+
 /** What the master knows about the mirrors. */
 export interface AbsenceFacts {
-  /** The nodes of each DRBD disk in the master's configuration, by volume. */
-  readonly mirroredVolumes: ReadonlyMap<string, readonly string[]>;
+  readonly mirrors: MirrorNodes;
+  /** The mirrors at this master's previous pass. */
+  readonly previousMirrors: MirrorNodes;
   readonly volumesInSync: ReadonlySet<string>;
+  /** The volumes of the guests that run. */
+  readonly volumesInUse: ReadonlySet<string>;
   readonly absentNodes: readonly string[];
+  readonly nowMs: number;
+}
+
+function hasCopy(mirrors: MirrorNodes, { volume, node }: Pick<AbsenceRecord, 'volume' | 'node'>): boolean {
+  return mirrors.get(volume)?.includes(node) === true;
 }
 
 /**
- * Returns the absence records that may be deleted.
- *
- * - If the node is part of the mirror, its copy must be in sync.
- * - Otherwise no node may be absent, because its configuration might still name that copy.
+ * Returns a record for each copy that has left an absent node since the previous pass. This also covers the
+ * changes that need no newer-data record, such as the conversion of a stopped instance to plain disks.
  */
+export function listDepartures(
+  records: DrbdCibState,
+  { mirrors, previousMirrors, absentNodes, nowMs }: AbsenceFacts,
+): readonly AbsenceRecord[] {
+  const findSinceMs = (volume: string): number => {
+    const ofVolume = [...records.ahead, ...records.absences].filter((record) => record.volume === volume);
+    return Math.min(nowMs, ...ofVolume.map(({ sinceMs }) => sinceMs));
+  };
+
+  return [...previousMirrors]
+    .flatMap(([volume, nodes]) => nodes.map((node) => ({ volume, node })))
+    .filter((copy) => absentNodes.includes(copy.node) && !hasCopy(mirrors, copy))
+    .map((copy) => ({ kind: 'left', ...copy, sinceMs: findSinceMs(copy.volume) }));
+}
+
+/** Returns the absence records that may be deleted, because no configuration can lead to an old copy. */
 export function listObsoleteAbsenceRecords(
   { absences }: DrbdCibState,
-  { mirroredVolumes, volumesInSync, absentNodes }: AbsenceFacts,
+  { mirrors, previousMirrors, volumesInSync, volumesInUse, absentNodes }: AbsenceFacts,
 ): readonly AbsenceRecord[] {
-  return absences.filter(({ volume, node }) => {
-    const isPartOfMirror = mirroredVolumes.get(volume)?.includes(node) === true;
-    return isPartOfMirror ? volumesInSync.has(volume) : absentNodes.length === 0;
+  return absences.filter((record) => {
+    // The configuration of any absent node might still name the copy.
+    if (!hasCopy(mirrors, record)) return absentNodes.length === 0;
+
+    // The two copies of a replaced mirror can be in sync, and still both be old.
+    const isCurrent =
+      volumesInSync.has(record.volume) && (record.kind === 'absent' || volumesInUse.has(record.volume));
+    const isNewCopy = !hasCopy(previousMirrors, record);
+    return isCurrent || isNewCopy;
   });
 }

@@ -4,7 +4,13 @@
 
 import { type ConnectionHistory, hasConnectedSinceBoot } from './connection-history.ts';
 import type { Device } from './device.ts';
-import { areRecordsIncomplete, type DrbdCibState, findAbsenceRecord } from './newer-data-records.ts';
+import {
+  type AbsenceRecord,
+  areRecordsIncomplete,
+  type DrbdCibState,
+  findAbsenceRecord,
+  findNewerDataRecord,
+} from './newer-data-records.ts';
 import { hasAllRecords, type PartitionSize } from './write-quorum.ts';
 
 /** What a node knows about the completeness of its CIB. */
@@ -47,10 +53,13 @@ export function mayLackPeerRecords(facts: RecordCoverageFacts): boolean {
 export function isDoubtfulCopy(copy: CopyToPromote, facts: RecordCoverageFacts): boolean {
   const { records } = facts;
 
-  const isProtected = records.siteHelper !== undefined && !records.exempt.includes(copy.volume);
-  if (!isProtected || copy.hasUnrecordedWrites) return false;
+  if (!isProtected(records, copy.volume) || copy.hasUnrecordedWrites) return false;
 
   return mayHaveMissedRecord(copy, facts) || mayHaveLeftMirror(copy, records);
+}
+
+function isProtected({ siteHelper, exempt }: DrbdCibState, volume: string): boolean {
+  return siteHelper !== undefined && !exempt.includes(volume);
 }
 
 /** Whether the peer's record may be in the CIB of another partition. */
@@ -76,4 +85,28 @@ function mayHaveLeftMirror({ volume, node, isPrimary }: CopyToPromote, records: 
   const isAccepted = ofVolume.some((record) => record.node !== node && record.isGivenUp);
 
   return wasAbsent && !isPrimary && !isAhead && !isAccepted;
+}
+
+/**
+ * Returns the record which proves that the mirror on `nodes` has been replaced, so that the master's configuration
+ * is outdated. Both copies are then doubtful even if they connect, because the guest may have written elsewhere.
+ *
+ * A copy that is ahead has already been chosen, in a partition that did not have this record.
+ * Scenario: `a-replaced-mirror-is-not-started-even-if-its-copies-connect`.
+ */
+export function findReplacedMirrorRecord(
+  records: DrbdCibState,
+  volume: string,
+  nodes: readonly string[],
+): AbsenceRecord | undefined {
+  if (!isProtected(records, volume)) return undefined;
+
+  const isChosen = (node: string): boolean => findNewerDataRecord(records, volume, node)?.isGivenUp === false;
+  return records.absences.find(
+    (record) =>
+      record.kind === 'left' &&
+      record.volume === volume &&
+      nodes.includes(record.node) &&
+      !isChosen(record.node),
+  );
 }

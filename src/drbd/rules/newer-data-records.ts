@@ -1,6 +1,6 @@
 // The cluster properties that protect against using an outdated DRBD copy:
 // - A newer-data record says that one copy may have writes that its peer lacks.
-// - An absence record says that a node was absent when a newer-data record was deleted.
+// - An absence record says that a mirror has changed while a node was absent.
 // - A write guard is a node's promise to store such a record before it writes without its peer.
 // - A comparison says whether the two copies of a stopped instance were equal, and have been sealed.
 // See docs/internals/drbd-records.md.
@@ -23,10 +23,15 @@ export interface NewerDataRecord {
 
 /** A record that a node's copy of a disk, if it has one, may be older than the mirror that is in use. */
 export interface AbsenceRecord {
+  /**
+   * - `absent`: a newer-data record of the volume was deleted while the node was absent.
+   * - `left`: the master has seen the volume leave the node while that was absent.
+   */
+  readonly kind: 'absent' | 'left';
   readonly volume: string;
-  /** Ganeti's name of the node that was absent when a newer-data record of the volume was deleted. */
+  /** Ganeti's name of the absent node. */
   readonly node: string;
-  /** The time of that newer-data record, in milliseconds since the epoch. */
+  /** When the node's copy may have begun to miss writes, in milliseconds since the epoch. */
   readonly sinceMs: number;
 }
 
@@ -104,7 +109,7 @@ const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 
 const AHEAD_PREFIX = 'ganeti-ha-drbd-ahead-';
 
-const ABSENCE_PREFIX = 'ganeti-ha-drbd-absent-';
+const ABSENCE_PREFIX = 'ganeti-ha-drbd-copy-';
 
 const COMPARISON_PREFIX = 'ganeti-ha-drbd-stopped-';
 
@@ -149,19 +154,19 @@ export function formatNewerDataRecord(record: NewerDataRecord): readonly [string
 }
 
 /** Returns the name of the cluster property that stores an absence record. */
-export function toAbsencePropertyName({ volume, node }: AbsenceRecord): string {
-  return `${ABSENCE_PREFIX}${toSafeName(volume)}-${node}`;
+export function toAbsencePropertyName({ kind, volume, node }: AbsenceRecord): string {
+  return `${ABSENCE_PREFIX}${kind}-${toSafeName(volume)}-${node}`;
 }
 
 /** Returns the name and the value of the cluster property that stores an absence record. */
 export function formatAbsenceRecord(record: AbsenceRecord): readonly [string, string] {
-  const { volume, node, sinceMs } = record;
-  return [toAbsencePropertyName(record), `absent ${formatIsoSeconds(sinceMs)} ${volume} ${node}`];
+  const { kind, volume, node, sinceMs } = record;
+  return [toAbsencePropertyName(record), `${kind} ${formatIsoSeconds(sinceMs)} ${volume} ${node}`];
 }
 
 function parseAbsence(value: string): AbsenceRecord {
   const { volume, node, sinceMs } = parseAhead(value);
-  return { volume, node, sinceMs };
+  return { kind: value.startsWith('absent ') ? 'absent' : 'left', volume, node, sinceMs };
 }
 
 function parseAhead(value: string): NewerDataRecord {
@@ -175,6 +180,7 @@ function parseAhead(value: string): NewerDataRecord {
  * Unknown values get the meaning that allows fewer failovers:
  * - A write guard counts as `releasing`.
  * - A newer-data record counts as still in force.
+ * - An absence record counts as `left`.
  */
 export function parseDrbdCibState(properties: Readonly<Record<string, string>>): DrbdCibState {
   const guards = new Map<string, GuardState>();
@@ -231,7 +237,7 @@ export function findNewerDataRecord(
   return ahead.find((record) => record.volume === volume && record.node === node);
 }
 
-/** Returns the record that `node` was absent when a newer-data record of `volume` was deleted. */
+/** Returns a record that the mirror of `volume` has changed while `node` was absent. */
 export function findAbsenceRecord(
   { absences }: DrbdCibState,
   volume: string,

@@ -5,7 +5,12 @@ import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { describeUnusableDrbdCopy, findUnusableDrbdCopy, isUsableIfDataLossAccepted } from './mirror.ts';
+import {
+  describeReplacedMirror,
+  describeUnusableDrbdCopy,
+  findUnusableDrbdCopy,
+  isUsableIfDataLossAccepted,
+} from './mirror.ts';
 
 /** What an opcode does with a guest. `failover` is any change of the primary node other than a migration. */
 export type GuestOperation = 'start' | 'failover' | 'migrate' | 'cleanup';
@@ -157,6 +162,8 @@ function findCopyDanger(facts: GuestOperationFacts): GuestOperationRisk | undefi
 
   const bad = findUnusableDrbdCopy(facts, operation === 'start' ? instance.primary : instance.secondaries[0]);
   if (bad === undefined) return undefined;
+
+  if (facts.isReplaced) return describeReplacedMirror(instance.name);
 
   // Allow a start on an inconsistent, diskless or syncing copy, because DRBD then reads from the peer. If the
   // peer is unreachable, DRBD refuses the promotion and no harm is done.

@@ -11,7 +11,11 @@ import {
   isInSync,
   isResyncing,
 } from '../../drbd/rules/device.ts';
-import { isDoubtfulCopy, mayLackPeerRecords } from '../../drbd/rules/doubtful-copies.ts';
+import {
+  findReplacedMirrorRecord,
+  isDoubtfulCopy,
+  mayLackPeerRecords,
+} from '../../drbd/rules/doubtful-copies.ts';
 import {
   type DrbdCibState,
   findAbsenceRecord,
@@ -22,6 +26,7 @@ import {
 } from '../../drbd/rules/newer-data-records.ts';
 import type { PartitionSize } from '../../drbd/rules/write-quorum.ts';
 import { formatTime } from '../../env/format.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
 import type {
   DrbdDiskStateOnNode,
   MirrorState,
@@ -94,8 +99,11 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   if (disk === 'Inconsistent') return { kind: 'incomplete' };
   if (disk !== undefined && hasDiskFailed(disk)) return { kind: 'failed' };
 
-  // A connected, up-to-date copy is good whatever the CIB records. Both nodes must report the connection,
-  // because one of them may not have noticed a disconnection yet.
+  const replaced = records && findReplacedMirrorRecord(records, volume, [primary, secondary]);
+  if (replaced !== undefined) return { kind: 'doubtful', sinceMs: replaced.sinceMs };
+
+  // A connected, up-to-date copy is good whatever the newer-data records say. Both nodes must report the
+  // connection, because one of them may not have noticed a disconnection yet.
   const areBothConnected = [local, peer].every((end) => end?.device && isConnected(end.device));
   if (areBothConnected && disk === 'UpToDate') return GOOD;
 
@@ -299,6 +307,7 @@ export function summarizeMirror(facts: MirrorFacts, isRunning: boolean): Observe
   );
   const givenUp = findGivenUpWrites(facts);
   const isBehind = badCopies.length > 0 || givenUp !== undefined;
+  const isReplaced = !isRunning && hasBeenReplaced(facts);
 
   const apart = findBreak(ends);
   const isPrimaryDead = answers.get(primary)?.kind === 'dead';
@@ -306,7 +315,8 @@ export function summarizeMirror(facts: MirrorFacts, isRunning: boolean): Observe
   const resyncPercent = findResyncPercent(facts);
 
   return {
-    mirror: decideMirrorState(facts, devices, { isBehind, isRunning }),
+    mirror: isReplaced ? 'behind' : decideMirrorState(facts, devices, { isBehind, isRunning }),
+    ...(isReplaced && { isReplaced }),
     ...(badCopies.length > 0 && { badCopies }),
     ...(devices.some(isAsynchronous) && { isAsynchronous: true }),
     ...(givenUp && { givenUp }),
@@ -314,6 +324,10 @@ export function summarizeMirror(facts: MirrorFacts, isRunning: boolean): Observe
     ...(isSecondaryConnected && { isSecondaryConnected }),
     ...(resyncPercent !== undefined && { resyncPercent }),
   };
+}
+
+function hasBeenReplaced({ primary, secondary, volumes, records }: MirrorFacts): boolean {
+  return volumes.some((volume) => records && findReplacedMirrorRecord(records, volume, [primary, secondary]));
 }
 
 function decideMirrorState(
@@ -399,4 +413,18 @@ export function describeUnusableDrbdCopy({ node, kind, sinceMs }: UnusableDrbdCo
  */
 export function describeAcceptedDataLoss({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
   return `its writes since ${formatTime(sinceMs)} were given up, and only its old copy on ${node} has them`;
+}
+
+/** Explains why an instance must not use the mirror that an outdated configuration names, and what to do. */
+export function describeReplacedMirror(instance: string): {
+  readonly because: string;
+  readonly remedy: Remedy;
+} {
+  return {
+    because: "its mirror was replaced, but the master's configuration still has the old one",
+    remedy: [
+      ...advise('To find the newer configuration and data, see', 'gnt-ha why GNH109'),
+      ...advise('To give up the newer writes', `gnt-ha repair --accept-old-copy ${instance}`),
+    ],
+  };
 }

@@ -29,7 +29,7 @@ export function isReconcileReasonSource(source: string | undefined): boolean {
 
 /** The state of an instance and its mirror, from which `chooseJobToReconnectMirror` chooses a job. */
 export interface MirrorJobFacts
-  extends Pick<ObservedInstance, 'state' | 'mirror' | 'badCopies' | 'givenUp' | 'apart'> {
+  extends Pick<ObservedInstance, 'state' | 'mirror' | 'badCopies' | 'givenUp' | 'apart' | 'isReplaced'> {
   readonly primary: string;
   /** Whether Ganeti records the instance's disks as active. */
   readonly isActive: boolean;
@@ -56,7 +56,8 @@ export function chooseJobToReconnectMirror(facts: MirrorJobFacts): ReconcileJobK
   // Submit no job in these cases:
   // - DRBD will reconnect by itself.
   // - One copy's newer data were given up. The copies have diverged, so DRBD refuses to connect them.
-  if (apart === undefined || facts.givenUp !== undefined) return undefined;
+  // - The mirror has been replaced, so that neither copy is known to be current.
+  if (apart === undefined || facts.givenUp !== undefined || facts.isReplaced) return undefined;
 
   // A failed migration may leave dual-primary mode enabled on just one node. DRBD then does not connect until
   // `migrate --cleanup` resets the mode.

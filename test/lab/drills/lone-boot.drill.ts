@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, listenToGuests, qemuStates } from '../guests/guests.ts';
-import type { Lab } from '../lab.ts';
+import { masterOf } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readRecords, waitForAheadRecords, waitForGuards } from '../storage/records.ts';
 import { waitForStatus } from './guest-drills.ts';
@@ -38,6 +39,24 @@ async function assertPromotionRefused(lab: Lab): Promise<void> {
   await runStep(lab, 'h1', '! gnt-instance activate-disks db');
   await runStep(lab, 'h1', "journalctl | grep 'is not promoted: its peer may have newer writes'");
   await runStep(lab, 'h1', '! grep ro:Primary /proc/drbd');
+}
+
+/** Converts the disks of an instance whose primary node is offline. DRBD promotes no copy for that. */
+async function convertToPlainOnSecondary(lab: Lab, instance: string): Promise<void> {
+  const master = await masterOf(lab);
+  await runStep(lab, master, `gnt-instance shutdown --ignore-offline ${instance}`);
+  await runStep(lab, master, `gnt-instance failover --force ${instance}`);
+  await runStep(lab, master, `gnt-instance modify --disk-template plain ${instance}`);
+}
+
+/** Waits until the CIB of `host` says that `count` copies have left h1. */
+async function waitForDepartures(lab: Lab, host: string, count: number): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const { absences } = await readRecords(lab, host);
+    const departures = absences.filter(({ kind, node }) => kind === 'left' && node === fullName('h1'));
+    return departures.length === count || new NotYet(JSON.stringify(absences));
+  };
+  await lab.waitFor(`${count} copies that have left h1`, ask, 180_000, 1_000);
 }
 
 testInLab(
@@ -84,16 +103,20 @@ testInLab(
 );
 
 testInLab(
-  'the old copy of a rebuilt mirror is not promoted when the majority returns',
+  'the old copies of a rebuilt and of a converted mirror are not promoted when the majority returns',
   openThree,
   async (lab, t) => {
     const client = await startGuest(lab, t);
     await runStep(lab, 'h1', 'gnt-cluster add-tags ocf:repair:mirror-wait:0');
+    await addGuests(lab, [{ name: 'web', host: 'h1', secondary: 'h3' }]);
+    await runStep(lab, 'h1', 'gnt-instance add-tags web ganeti:watcher:autorepair:suspend');
 
     await lab.kill('h1');
     await client.waitUntilHeard('db', { on: 'h2', timeoutMs: 300_000 });
     await waitUntilSucceeds(lab, 'h3', 'grep ds:UpToDate/UpToDate /proc/drbd');
     await waitForAheadRecords(lab, [], 'h2');
+    await convertToPlainOnSecondary(lab, 'web');
+    await waitForDepartures(lab, 'h2', 2);
 
     await Promise.all(['h2', 'h3'].map((host) => lab.kill(host)));
     await bootAlone(lab);
@@ -102,13 +125,9 @@ testInLab(
     await lab.boot('h3');
     await waitForStatus(lab, /GNH109/);
     await waitUntilSucceeds(lab, 'h1', 'crm_mon -1 | grep "Online:.* h3"');
-    const { ahead, absences } = await readRecords(lab, 'h1');
-    assert.deepEqual(ahead, []);
-    assert.deepEqual(
-      absences.map(({ node }) => node),
-      [fullName('h1')],
-    );
+    await waitForAheadRecords(lab, [], 'h1');
 
+    await runStep(lab, 'h1', '! gnt-instance activate-disks web');
     await assertPromotionRefused(lab);
     await waitForStatus(lab, /GNH434 db/);
     assert.deepEqual(await qemuStates(lab, 'db'), {});

@@ -142,7 +142,7 @@ describe('a primary that has lost its peer', () => {
 });
 
 describe('a node whose mirror is in sync again while another node is absent', () => {
-  const ABSENCE = `drbd-absent-${VOLUME}-c`;
+  const ABSENCE = `drbd-copy-absent-${VOLUME}-c`;
 
   async function resyncWithoutC(): Promise<DrbdHost> {
     const host = await settled();

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   type CopyToPromote,
+  findReplacedMirrorRecord,
   isDoubtfulCopy,
   type RecordCoverageFacts,
 } from '../../../../src/drbd/rules/doubtful-copies.ts';
@@ -58,7 +59,7 @@ describe('a copy that waits for its promotion', () => {
 });
 
 describe('a copy in a majority whose node was absent when a newer-data record was deleted', () => {
-  const absences = [{ volume: VOLUME, node: 'a', sinceMs: SINCE_MS }];
+  const absences = [{ kind: 'absent', volume: VOLUME, node: 'a', sinceMs: SINCE_MS } as const];
   const withRecords = (...ahead: readonly NewerDataRecord[]) => ({
     records: { ...armedWith(...ahead), absences },
   });
@@ -77,5 +78,25 @@ describe('a copy in a majority whose node was absent when a newer-data record wa
   ] as const) {
     const facts = { ...BOOTED_ALONE, ...MAJORITY, ...withRecords(), ...given };
     it(title, () => assert.equal(isDoubtfulCopy(facts, facts), expected));
+  }
+});
+
+describe('the mirror on the nodes a and b', () => {
+  const LEFT = { kind: 'left', volume: VOLUME, node: 'a', sinceMs: SINCE_MS } as const;
+
+  for (const [title, given, isReplaced] of [
+    ['has been replaced if the copy on one of them has left', {}, true],
+    ['has been replaced even if the other copy is ahead', { ahead: [aheadOn('b')] }, true],
+    ['has been replaced if the writes on that node were given up', { ahead: [aheadOn('a', true)] }, true],
+    ['is current if that copy is ahead', { ahead: [aheadOn('a')] }, false],
+    ['is current if the node was only absent', { absences: [{ ...LEFT, kind: 'absent' }] }, false],
+    ['is current if the copy on another node has left', { absences: [{ ...LEFT, node: 'c' }] }, false],
+    ['is current if another volume has left', { absences: [{ ...LEFT, volume: 'x' }] }, false],
+    ['is not judged if it prefers availability', { exempt: [VOLUME] }, false],
+  ] as const) {
+    it(title, () => {
+      const records = { ...armedWith(), absences: [LEFT], ...given };
+      assert.equal(findReplacedMirrorRecord(records, VOLUME, ['a', 'b']), isReplaced ? LEFT : undefined);
+    });
   }
 });
