@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import {
   EMPTY_DRBD_CIB_STATE,
   FENCE_PEER_HANDLER_PROPERTY,
+  formatAbsenceRecord,
   formatComparison,
   formatNewerDataRecord,
   mustRecordUnreplicatedWrites,
@@ -12,7 +13,7 @@ import {
   toWriteGuardPropertyName,
   WRITE_GUARD_EXEMPT_VOLUMES_PROPERTY,
 } from '../../../../src/drbd/rules/newer-data-records.ts';
-import { aheadOn, VOLUME } from '../devices.ts';
+import { aheadOn, SINCE_MS, VOLUME } from '../devices.ts';
 
 describe('the records in the CIB', () => {
   it('are read as they were written, and two nodes do not overwrite each other', () => {
@@ -30,6 +31,21 @@ describe('the records in the CIB', () => {
   it('still make the other copy outdated if their state and time cannot be read', () => {
     const { ahead } = parseDrbdCibState({ 'ganeti-ha-drbd-ahead-x': `later soon ${VOLUME} a` });
     assert.deepEqual(ahead, [{ ...aheadOn('a'), sinceMs: 0 }]);
+  });
+
+  it('keep both kinds of absence record about one copy', () => {
+    const copy = { volume: VOLUME, node: 'a', sinceMs: SINCE_MS };
+    const absences = [
+      { ...copy, kind: 'absent' },
+      { ...copy, kind: 'left' },
+    ] as const;
+    const properties = Object.fromEntries(absences.map(formatAbsenceRecord));
+
+    assert.deepEqual(parseDrbdCibState(properties).absences, absences);
+    assert.equal(
+      properties['ganeti-ha-drbd-copy-left-web.disk0_data-a'],
+      'left 2023-11-14T22:13:20Z web.disk0_data a',
+    );
   });
 
   it('keep the result of a comparison for each disk', () => {

@@ -120,6 +120,16 @@ test('the gate offers to give up writes only for a copy that is whole', () => {
   assert.match(remedyFor('incomplete'), /activate-disks web$/);
 });
 
+test('the gate refuses a start on a replaced mirror, even if DRBD could read from the peer', () => {
+  const risk = findGuestOperationRisk({ ...START, ...badOn('h1', 'incomplete'), isReplaced: true });
+
+  assert.match(risk?.because ?? '', /mirror was replaced/);
+  assert.match(
+    formatRemedy(risk?.remedy ?? []),
+    /newer .*gnt-ha why GNH109 # To give up .*--accept-old-copy web$/,
+  );
+});
+
 test('the gate looks at each opcode that starts or moves a guest', () => {
   for (const [name, rest, expected] of [
     ['INSTANCE_STARTUP', {}, 'start'],

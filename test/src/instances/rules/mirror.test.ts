@@ -489,6 +489,40 @@ describe('the copy on a primary node that has booted alone', () => {
   ]);
 });
 
+describe('a mirror that has changed while its primary node was absent', () => {
+  const changed = (kind: 'absent' | 'left') => ({
+    records: { ...armedWith(), absences: [{ kind, volume: VOLUME, node: 'a', sinceMs: SINCE_MS }] },
+  });
+  const connected = { a: 'primary', b: 'secondary' } as const;
+  const doubtful = { kind: 'doubtful', sinceMs: SINCE_MS };
+
+  it('has a doubtful copy on that node while the peer is dead', () =>
+    assert.deepEqual(
+      assessDrbdCopy(factsOf({ a: 'no device', b: 'dead', ...changed('absent') }), 'a'),
+      doubtful,
+    ));
+
+  it('has a good copy on that node if the guest runs there', () =>
+    assert.equal(assessDrbdCopy(factsOf({ a: 'alone', b: 'dead', ...changed('absent') }), 'a').kind, 'good'));
+
+  it('is replaced if the copy has left, and both copies are doubtful although they are connected', () =>
+    assert.deepEqual(summarizeMirror(factsOf({ ...connected, ...changed('left') }), false), {
+      mirror: 'behind',
+      isReplaced: true,
+      badCopies: ['a', 'b'].map((node) => ({ node, ...doubtful })),
+    }));
+
+  it('is replaced if only one of its disks has left', () => {
+    const facts = factsOf({ ...connected, ...changed('left'), volumes: ['other', VOLUME] });
+    assert.equal(summarizeMirror(facts, false).isReplaced, true);
+  });
+
+  it('is in sync if the guest runs, so that the record can end', () => {
+    const { mirror, isReplaced } = summarizeMirror(factsOf({ ...connected, ...changed('left') }), true);
+    assert.deepEqual([mirror, isReplaced], ['in-sync', undefined]);
+  });
+});
+
 describe('the copy on the last primary node of three, whose peer is dead,', () => {
   const last = { primary: 'b', secondary: 'a', a: 'dead', b: 'no device', isMajorityAbsent: true } as const;
   const common = { ...last, ...LOST, hasMajority: false };
