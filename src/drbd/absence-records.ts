@@ -5,7 +5,7 @@ import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_MIRRORS_FILE } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { deleteProperties, setProperties } from '../permissions/records.ts';
 import { readStateFile } from '../state/state-file.ts';
 import {
@@ -80,30 +80,23 @@ export async function retireNewerDataRecords(
 export async function updateAbsenceRecords(
   env: Env,
   records: DrbdCibState,
+  state: ClusterState,
   observed: Pick<AbsenceFacts, 'mirrors' | 'volumesInSync' | 'volumesInUse'>,
 ): Promise<void> {
-  const { mirrors } = observed;
-  const previousMirrors = readPreviousMirrors(env);
-  const text = formatMirrors(mirrors);
-  const isUnchanged = previousMirrors !== undefined && formatMirrors(previousMirrors) === text;
-  if (isUnchanged && records.absences.length === 0) return;
-
-  const absentNodes = await queryAbsentNodes(env);
-  if (absentNodes.kind === 'failed') return;
+  const ssconf = readSsconf(env.files);
+  if (ssconf.kind !== 'ok') return;
 
   const facts = {
     ...observed,
-    previousMirrors: previousMirrors ?? mirrors,
-    absentNodes: absentNodes.value,
+    previousMirrors: readPreviousMirrors(env) ?? observed.mirrors,
+    absentNodes: listAbsentNodes(state, ssconf.value),
     nowMs: env.clock.now(),
   };
   const stored = await storeAbsenceRecords(env, listDepartures(records, facts));
   const deleted = await deleteAbsenceRecords(env, listObsoleteAbsenceRecords(records, facts));
-  if (stored.kind === 'done' && deleted.kind === 'done') env.files.write(DRBD_MIRRORS_FILE, text);
-}
+  if (stored.kind === 'failed' || deleted.kind === 'failed') return;
 
-function formatMirrors(mirrors: MirrorNodes): string {
-  return JSON.stringify({ mirrors: [...mirrors] });
+  env.files.write(DRBD_MIRRORS_FILE, JSON.stringify({ mirrors: [...observed.mirrors] }));
 }
 
 function readPreviousMirrors(env: Env): MirrorNodes | undefined {

@@ -26,7 +26,7 @@ import { deleteProperties, setProperties } from '../permissions/records.ts';
 import { findPermissionRefusal, type PermissionContext } from '../permissions/rules/table.ts';
 import { listDrbdDisks, toDrbdMetadataLocations, toNodedEndpoint } from './ask-nodes.ts';
 import type { UnusableDrbdCopy } from './facts.ts';
-import type { InstancesSnapshot } from './observe.ts';
+import type { InstancesSnapshot, PacemakerMembership } from './observe.ts';
 
 /**
  * Makes an outdated DRBD copy promotable, at the cost of the writes that it lacks. An administrator or a
@@ -114,6 +114,7 @@ async function recordConsent(
 export async function pruneRecordsAndStoreExemptVolumes(
   env: Env,
   snapshot: InstancesSnapshot,
+  { cluster }: PacemakerMembership,
   exemptInstances: ReadonlySet<string>,
 ): Promise<void> {
   const { access, records, instances } = snapshot;
@@ -137,13 +138,15 @@ export async function pruneRecordsAndStoreExemptVolumes(
   );
   await deleteProperties(env, ended.map(toComparisonPropertyName), CIB_TIMEOUT_MS);
 
-  const inSync = disks.filter(({ instance }) => instances.get(instance)?.mirror === 'in-sync');
-  const inUse = disks.filter(({ instance }) => instances.get(instance)?.state.kind === 'running');
-  await updateAbsenceRecords(env, records, {
-    mirrors,
-    volumesInSync: new Set(inSync.map(({ volume }) => volume)),
-    volumesInUse: new Set(inUse.map(({ volume }) => volume)),
-  });
+  if (cluster?.answer.kind === 'ok') {
+    const inSync = disks.filter(({ instance }) => instances.get(instance)?.mirror === 'in-sync');
+    const inUse = disks.filter(({ instance }) => instances.get(instance)?.state.kind === 'running');
+    await updateAbsenceRecords(env, records, cluster.answer.value, {
+      mirrors,
+      volumesInSync: new Set(inSync.map(({ volume }) => volume)),
+      volumesInUse: new Set(inUse.map(({ volume }) => volume)),
+    });
+  }
 
   // Remove a volume from the exempt list only while its mirror is in sync. A node that is cut off still uses
   // the old list, and may be writing to the volume alone without recording that.

@@ -180,10 +180,11 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['Current problems and when they began.', paths.REPORTED_PROBLEMS_DIR, paths.PROBLEM_TIMESTAMPS_FILE],
     ['Results of the last readiness check.', paths.CHECK_RESULT_FILE, paths.LAST_GNT_CLUSTER_SMOKE_TEST_FILE],
     [
-      'DRBD connections, handler calls and the quorum lease.',
+      'DRBD mirrors and their connections, handler calls and the quorum lease.',
       paths.DRBD_CONNECTION_HISTORY_FILE,
       paths.DRBD_FENCE_PEER_CALLS_DIR,
       paths.DRBD_LEASE_FILE,
+      paths.DRBD_MIRRORS_FILE,
       paths.DRBD_TWO_PRIMARIES_DIR,
       paths.DRBD_NEWER_DATA_RECORDS_SYNCED_FILE,
     ],
