@@ -80,6 +80,24 @@ testInLab(
   },
 );
 
+testInLab('a stopped guest starts by hand once its doubtful copy is accepted', openPair, async (lab, t) => {
+  const client = await startGuest(lab, t);
+
+  await Promise.all(lab.hosts.map((host) => lab.kill(host)));
+  await bootAlone(lab);
+  await runStep(lab, 'h1', 'gnt-ha fence --yes h2');
+  await waitUntilSucceeds(lab, 'h1', 'grep h2 /var/lib/ganeti/ssconf_offline_nodes');
+
+  await runStep(lab, 'h1', 'gnt-instance shutdown db');
+  await runStep(lab, 'h1', '! gnt-instance startup db');
+  await acceptOldCopy(lab, 'h1', 'db');
+  assert.deepEqual(await qemuStates(lab, 'db'), {});
+
+  await runStep(lab, 'h1', 'gnt-instance startup db');
+  await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
+  assertNothingLost(client.verdict());
+});
+
 testInLab(
   'a master that is forced without quorum does not promote its old copy',
   openPair,
