@@ -1,5 +1,7 @@
 // The tags that record what a repair step leaves behind on a node, so that `gnt-ha readmit` can undo it.
 
+import type { UnusableDrbdCopy } from '../../instances/facts.ts';
+import { findUnusableDrbdCopy, isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
 import {
   formatReplacedDrbdCopyTag,
   KEEP_VOLUMES_TAG,
@@ -7,7 +9,22 @@ import {
 } from '../../state/former-node-tags.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import type { RepairFacts, RepairInstance, RepairStepKind, TagChange } from '../facts.ts';
-import { findOutdatedDrbdCopyToPromote } from './outdated-copies.ts';
+
+/**
+ * Returns the outdated DRBD copy that the instance would use after this repair step, if any. Such a step
+ * loses writes, and is planned only with the administrator's consent.
+ */
+export function findOutdatedDrbdCopyToPromote(
+  step: RepairStepKind,
+  instance: RepairInstance,
+): UnusableDrbdCopy | undefined {
+  const { observed, primary, secondary } = instance;
+  if (step === 'reinstall' || observed.mirror === 'syncing') return undefined;
+
+  const nodeAfterStep = step === 'failover' || step === 'migrate' ? secondary : primary;
+  const copy = findUnusableDrbdCopy(observed, nodeAfterStep);
+  return copy !== undefined && isUsableIfDataLossAccepted(copy) ? copy : undefined;
+}
 
 /**
  * Adds the tags that `gnt-ha readmit` will need to the tag change of a repair job. They record the failed

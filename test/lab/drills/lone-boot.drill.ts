@@ -80,7 +80,7 @@ testInLab(
   },
 );
 
-testInLab('a stopped guest starts by hand once its doubtful copy is accepted', openPair, async (lab, t) => {
+testInLab('a stopped guest reaches its doubtful copy by the printed advice', openPair, async (lab, t) => {
   const client = await startGuest(lab, t);
 
   await Promise.all(lab.hosts.map((host) => lab.kill(host)));
@@ -90,10 +90,15 @@ testInLab('a stopped guest starts by hand once its doubtful copy is accepted', o
 
   await runStep(lab, 'h1', 'gnt-instance shutdown db');
   await runStep(lab, 'h1', '! gnt-instance startup db');
-  await acceptOldCopy(lab, 'h1', 'db');
+  await waitUntilSucceeds(
+    lab,
+    'h1',
+    "gnt-ha repair --accept-old-copy db 2>&1 | grep 'startup --reason=ha-force'",
+  );
+  await runStep(lab, 'h1', '! gnt-instance startup --reason=ha-force db');
   assert.deepEqual(await qemuStates(lab, 'db'), {});
 
-  await runStep(lab, 'h1', 'gnt-instance startup db');
+  await acceptOldCopy(lab, 'h1', 'db');
   await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
   assertNothingLost(client.verdict());
 });

@@ -37,6 +37,10 @@ export const instanceVerbs: Verbs = {
     },
   },
   'start-instance': instanceVerb('gnt-instance startup', { OP_ID: 'OP_INSTANCE_STARTUP' }),
+  'force-start': instanceVerb('gnt-instance startup --reason=ha-force', {
+    OP_ID: 'OP_INSTANCE_STARTUP',
+    reason: [['gnt:user', 'ha-force', 0]],
+  }),
   'start-paused': instanceVerb('gnt-instance startup --paused', {
     OP_ID: 'OP_INSTANCE_STARTUP',
     startup_paused: true,
