@@ -8,6 +8,8 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readRecords, waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { cutMirrors } from '../storage/storage.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
@@ -99,6 +101,31 @@ testInLab('a stopped guest reaches its doubtful copy by the printed advice', ope
   assert.deepEqual(await qemuStates(lab, 'db'), {});
 
   await acceptOldCopy(lab, 'h1', 'db');
+  await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
+  assertNothingLost(client.verdict());
+});
+
+testInLab('an unused consent lapses when the lost node is readmitted', openPair, async (lab, t) => {
+  const client = await startGuest(lab, t);
+  const isGivenUp = async () => (await readRecords(lab, 'h2')).ahead.some((record) => record.isGivenUp);
+
+  await cutMirrors(lab, 'h1');
+  await waitForAheadRecords(lab, ['h1']);
+  await client.waitUntilHeard('db', { on: 'h1' });
+  await runStep(lab, 'h1', 'gnt-instance shutdown --timeout=0 db');
+
+  await lab.kill('h1');
+  await waitForStatus(lab, /GNH434 db.*--accept-old-copy/, 180_000);
+  await acceptOldCopy(lab, 'h2', 'db');
+  await waitUntilSucceeds(lab, 'h2', 'gnt-instance list --no-headers -o pnode db | grep h2');
+  assert.ok(await isGivenUp());
+
+  await bootAndReadmit(lab, 'h1');
+  await lab.waitFor('the end of the consent', async () => !(await isGivenUp()), 180_000, 1_000);
+  await waitForAheadRecords(lab, ['h1']);
+
+  await runStep(lab, 'h2', 'gnt-instance failover --force db');
+  await runStep(lab, 'h2', 'gnt-instance startup db');
   await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
   assertNothingLost(client.verdict());
 });
