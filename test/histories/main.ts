@@ -181,7 +181,12 @@ async function printReplay(history: History): Promise<boolean> {
     ...exceptions.map((name) => `An outage is longer than with Ganeti alone. ${LONGER_OUTAGES[name].title}.`),
   ];
   console.log(finding?.scenario ?? run.toScenario(description.join('\n')));
-  return finding === undefined;
+  if (finding === undefined) return true;
+
+  // As in the search, a history that ends at a documented limit has not failed.
+  const limit = findLimit(finding);
+  if (limit !== undefined) console.error(`This history ends at a documented limit: ${limit.title}`);
+  return limit !== undefined;
 }
 
 function runAsAsked(): Promise<boolean> {
