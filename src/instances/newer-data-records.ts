@@ -101,7 +101,10 @@ async function recordConsent(
   return await deleteAbsenceRecords(env, absences);
 }
 
-/** Makes given-up writes count again if their node has returned before the accepted copy was used. */
+/**
+ * Makes given-up writes count again if their node has returned before the accepted copy was used. If the CIB
+ * cannot be written, the daemon's next pass tries again.
+ */
 export async function withdrawLapsedConsents(env: Env, snapshot: InstancesSnapshot): Promise<void> {
   const { access, answers, records, instances } = snapshot;
   if (access === undefined || records === undefined) return;

@@ -205,8 +205,8 @@ function adviseOnStop(instance: string, stop: PermissionRefusal | undefined): Re
 /**
  * Returns what to do after `--accept-old-copy` has begun no repair that uses the old copy.
  *
- * A consent takes effect only with a repair, so that it is not stored long before it is used. No repair starts a
- * stopped instance. A forced start either succeeds, or leaves an instance that should run and can be repaired.
+ * A consent takes effect only with a repair, and no repair starts a stopped instance. A forced start either
+ * succeeds, or leaves an instance that should run and can be repaired.
  * Scenario: `a-stopped-guest-reaches-its-old-copy-through-a-forced-start`.
  */
 export function adviseOnUnusedConsent(

@@ -36,6 +36,14 @@ async function bootAlone(lab: Lab): Promise<void> {
   await waitUntilSucceeds(lab, 'h1', 'crm_mon -1 | grep "Current DC: h1"');
 }
 
+/** Cuts the power of both nodes, boots only h1, and has h2 fenced and marked offline. */
+async function continueAloneAfterPowerCut(lab: Lab): Promise<void> {
+  await Promise.all(lab.hosts.map((host) => lab.kill(host)));
+  await bootAlone(lab);
+  await runStep(lab, 'h1', 'gnt-ha fence --yes h2');
+  await waitUntilSucceeds(lab, 'h1', 'grep h2 /var/lib/ganeti/ssconf_offline_nodes');
+}
+
 /** Activates the disks on h1, as Ganeti's watcher does if it runs before h2 is marked offline. */
 async function assertPromotionRefused(lab: Lab): Promise<void> {
   await runStep(lab, 'h1', '! gnt-instance activate-disks db');
@@ -67,10 +75,7 @@ testInLab(
   async (lab, t) => {
     const client = await startGuest(lab, t);
 
-    await Promise.all(lab.hosts.map((host) => lab.kill(host)));
-    await bootAlone(lab);
-    await runStep(lab, 'h1', 'gnt-ha fence --yes h2');
-    await waitUntilSucceeds(lab, 'h1', 'grep h2 /var/lib/ganeti/ssconf_offline_nodes');
+    await continueAloneAfterPowerCut(lab);
 
     await assertPromotionRefused(lab);
     await waitForStatus(lab, /GNH434 db.*--accept-old-copy/);
@@ -85,10 +90,7 @@ testInLab(
 testInLab('a stopped guest reaches its doubtful copy by the printed advice', openPair, async (lab, t) => {
   const client = await startGuest(lab, t);
 
-  await Promise.all(lab.hosts.map((host) => lab.kill(host)));
-  await bootAlone(lab);
-  await runStep(lab, 'h1', 'gnt-ha fence --yes h2');
-  await waitUntilSucceeds(lab, 'h1', 'grep h2 /var/lib/ganeti/ssconf_offline_nodes');
+  await continueAloneAfterPowerCut(lab);
 
   await runStep(lab, 'h1', 'gnt-instance shutdown db');
   await runStep(lab, 'h1', '! gnt-instance startup db');
