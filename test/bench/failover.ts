@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { makePackage } from '../../packaging/deb/package.ts';
 import { addGuests, assertNothingLost, listenToGuests } from '../lab/guests/guests.ts';
 import { masterOf } from '../lab/instances.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
+import { preparePackage } from '../lab/package.ts';
 import { findFirstMove } from '../lab/running.ts';
 import { waitForDrbd } from '../lab/storage/storage.ts';
 import { failoverTimes, waitForOffline } from '../lab/timeline.ts';
@@ -58,7 +58,7 @@ export async function benchFailover(selected = 'all', roundsText = '3'): Promise
     return 2;
   }
 
-  if (process.env.LAB_PACKAGE === undefined) await makePackage();
+  await preparePackage();
   const rounds = Number(roundsText);
   if (selected === 'token') return (await benchToken(rounds)) ? 0 : 1;
 

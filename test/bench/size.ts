@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { makePackage } from '../../packaging/deb/package.ts';
 import { configureBySetup } from '../lab/configure.ts';
 import { addInstances, listInstances } from '../lab/instances.ts';
 import { closeLab, type Lab, type LabOptions, NotYet, openLab } from '../lab/lab.ts';
 import { fullName } from '../lab/network.ts';
+import { preparePackage } from '../lab/package.ts';
 import { listDoubleRuns } from '../lab/running.ts';
 import { slowStarts } from '../lab/slow-starts.ts';
 import { failoverTimes, readTimeline } from '../lab/timeline.ts';
@@ -100,7 +100,7 @@ export async function benchSize(which = 'all', roundsText = '3'): Promise<number
     console.error(`usage: npm run bench -- size [all|${Object.keys(CLUSTERS).join('|')} [ROUNDS]]`);
     return 2;
   }
-  if (process.env.LAB_PACKAGE === undefined) await makePackage();
+  await preparePackage();
   let isReached = true;
   for (const [, cluster] of chosen) {
     console.log(`\n${cluster.title}`);

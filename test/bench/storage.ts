@@ -5,10 +5,10 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { makePackage } from '../../packaging/deb/package.ts';
 import { configureBySetup } from '../lab/configure.ts';
 import { addGuests, assertNothingLost, listenToGuests } from '../lab/guests/guests.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
+import { preparePackage } from '../lab/package.ts';
 import { readJobs, toSeconds } from '../lab/queue.ts';
 import { failoverTimes } from '../lab/timeline.ts';
 import { formatMedian } from './measure.ts';
@@ -49,7 +49,7 @@ export async function benchStorage(args: readonly string[]): Promise<number> {
     return 2;
   }
 
-  await makePackage();
+  await preparePackage();
   const delays: number[] = [];
   for (const { name, title } of named.length > 0 ? named : STORAGES) {
     console.log(`\n${title}, in seconds: median and range of ${count} runs`);

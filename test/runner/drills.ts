@@ -1,12 +1,12 @@
 // `npm run drills`: runs all drills, one part of them, or the named ones, on real clusters.
 
 import { readFileSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { makePackage } from '../../packaging/deb/package.ts';
 import { isVagrant } from '../lab/backend.ts';
 import { buildDebianRoot, DEBIAN_RELEASES } from '../lab/layer/own-root.ts';
 import { findLabObstacle } from '../lab/needs.ts';
+import { preparePackage } from '../lab/package.ts';
 import { checksumOf, type DrillJournal, openJournal } from './drill-journal.ts';
 import {
   divideIntoParts,
@@ -102,7 +102,7 @@ function printHelp(): void {
 
 /** Builds the package and the Debian root, passes both to the drills, and opens the journal for them. */
 async function prepareLabs({ debian, release, only }: DrillRequest, log: Log): Promise<DrillJournal> {
-  const deb = resolve(process.env.LAB_PACKAGE ?? (await makePackage()));
+  const deb = await preparePackage();
   process.env.LAB_PACKAGE = deb;
   process.env.DRILL_SNAPSHOTS = '1';
   log.print(`the package has the SHA-256 checksum ${checksumOf(readFileSync(deb))}`);

@@ -1,10 +1,11 @@
 // npm run vagrant -- COMMAND: the Vagrant lab on a computer without Vagrant. All tools are in the lab's layers.
 
 import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { layerWith, packageLayer, readPackages } from '../lab/layer/build.ts';
 import { enterOverlay } from '../lab/layer/enter.ts';
 import { buildDebianRoot, DEBIAN_RELEASES } from '../lab/layer/own-root.ts';
+import { preparePackage } from '../lab/package.ts';
 import { projectDir, vagrantDir } from '../lab/paths.ts';
 
 const USAGE = `usage, as root: npm run vagrant -- COMMAND
@@ -15,7 +16,8 @@ const USAGE = `usage, as root: npm run vagrant -- COMMAND
   watchdog            the drills with sbd and a watchdog device, in such machines
   emulated COMMAND... run another command with that libvirt
 
-LAB_DEBIAN=12 selects Debian 12 for the machines. The default is 13.`;
+LAB_DEBIAN=12 selects Debian 12 for the machines. The default is 13.
+LAB_PACKAGE names a package to test instead of building one.`;
 
 const CACHE = join(projectDir, '.cache', 'vagrant');
 
@@ -76,8 +78,14 @@ async function runWithLibvirt(argv: readonly string[], work: string): Promise<nu
     mkdirSync(join(work, name));
     binds.push({ source: join(work, name), target: `/project/${path}`, readOnly: false });
   }
+
   const settings = Object.entries(process.env).filter(([name]) => name.startsWith('LAB_'));
   const env = Object.fromEntries(settings.map(([name, value = '']) => [name, value]));
+  // The package may be outside the project, where the other root would not see it.
+  const deb = await preparePackage();
+  binds.push({ source: dirname(deb), target: '/mnt/package', readOnly: true });
+  env.LAB_PACKAGE = join('/mnt/package', basename(deb));
+
   const options = { lower, binds, env, keep: work, cwd: '/project', show: true, check: false };
   const { code } = await enterOverlay(['test/vagrant/emulated.sh', ...argv], {
     ...options,

@@ -2,7 +2,6 @@
 
 import { chmodSync, cpSync, existsSync, lstatSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makePackage } from '../../packaging/deb/package.ts';
 import { runCommand } from '../lab/command.ts';
 import { runSetup } from '../lab/configure.ts';
 import { formGaneti, waitForGaneti, waitForMembers } from '../lab/form.ts';
@@ -11,6 +10,7 @@ import { findMachine } from '../lab/holder/machines.ts';
 import type { LabConfig } from '../lab/holder/messages.ts';
 import { endHolder, labAt } from '../lab/lab.ts';
 import { hostNames } from '../lab/network.ts';
+import { preparePackage } from '../lab/package.ts';
 import { labSourceDir, vagrantDir } from '../lab/paths.ts';
 import { provisionHosts } from '../lab/provision.ts';
 
@@ -35,7 +35,7 @@ async function prepare(count: number, storage: string): Promise<void> {
   }
   // qemu writes there with a user of its own.
   chmodSync(storage, 0o1777);
-  cpSync(await makePackage(), join(storage, 'ganeti-ha.deb'));
+  cpSync(await preparePackage(), join(storage, 'ganeti-ha.deb'));
   const config: LabConfig = { hosts: hostNames(count), layers: {}, services: true };
   await provisionHosts(lab.paths, config.hosts);
   // One archive, because Vagrant needs a second for each file.

@@ -4,7 +4,6 @@ import { randomInt } from 'node:crypto';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { makePackage } from '../../../packaging/deb/package.ts';
 import { errorMessageOf } from '../../../src/env/format.ts';
 import { configureBySetup } from '../configure.ts';
 import { waitUntilHealthy } from '../drills/drill-lab.ts';
@@ -22,6 +21,7 @@ import { reportsFile } from '../guests/records.ts';
 import { closeLab, type Lab, labAt, openLab } from '../lab.ts';
 import { buildDebianRoot, DEBIAN_RELEASES } from '../layer/own-root.ts';
 import { findLabObstacle } from '../needs.ts';
+import { preparePackage } from '../package.ts';
 import { labPaths } from '../paths.ts';
 import { Administrator } from './administrator.ts';
 import { slowBackups } from './chores.ts';
@@ -56,7 +56,7 @@ async function main(argv: readonly string[]): Promise<number> {
     return 2;
   }
   console.log(`seed ${seed}`);
-  await makePackage();
+  await preparePackage();
   if (values.debian !== undefined) process.env.LAB_BASE = await buildDebianRoot(release);
   const dir = join(labPaths().dir, `chaos-${seed}`);
   // A killed run may have left disks, and the new lab would use them.
