@@ -175,6 +175,9 @@ export const FAULTS: readonly Fault[] = [
     id: 'monitors',
     status: 'warning',
     inject: async (lab) => {
+      // Pacemaker records a monitor's result only when the exit code changes. A warning of an earlier case
+      // would hide the pause, so the monitors start again.
+      await runOn('h1', `crm_resource --refresh --resource ganeti-node; ${WAIT_UNTIL_IDLE}`)(lab);
       // A monitor that is degraded from its start keeps a pending record, also after it was cancelled.
       await runOn(
         'h1',
