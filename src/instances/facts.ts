@@ -170,6 +170,8 @@ export interface UnusableDrbdCopy {
    * reboot has erased the node's connection history.
    */
   readonly sinceMs?: number | undefined;
+  /** Whether a consent to use this outdated copy is recorded. It covers only the failover that it was given for. */
+  readonly wasAccepted?: true;
 }
 
 /** The state of an instance's DRBD mirror, summarized over all its disks. */
@@ -178,7 +180,12 @@ export interface ObservedMirror {
   /** The DRBD copies that are outdated or damaged, or may be. The field is absent if there are none. */
   readonly badCopies?: readonly UnusableDrbdCopy[] | undefined;
   /** The DRBD copy with newer data that an administrator or a policy tag has agreed to discard. */
-  readonly givenUp?: { readonly node: string; readonly sinceMs: number };
+  readonly givenUp?: {
+    readonly node: string;
+    readonly sinceMs: number;
+    /** Whether the other copy has no record of a promotion yet, so that a resync can still save these data. */
+    readonly isUnused?: true;
+  };
   /** Whether the guest does not run, and has used a newer mirror than the one in the master's configuration. */
   readonly isReplaced?: true;
   /** Why DRBD will not reconnect although both nodes answer: a device is missing, or has stopped trying. */

@@ -27,7 +27,6 @@ import { findPermissionRefusal, type PermissionContext } from '../permissions/ru
 import { listDrbdDisks, toDrbdMetadataLocations, toNodedEndpoint } from './ask-nodes.ts';
 import type { UnusableDrbdCopy } from './facts.ts';
 import type { InstancesSnapshot, PacemakerMembership } from './observe.ts';
-import { listLapsedConsents } from './rules/unused-consent.ts';
 
 /**
  * Makes an outdated DRBD copy promotable, at the cost of the writes that it lacks. An administrator or a
@@ -99,33 +98,6 @@ async function recordConsent(
     ({ volume, node }) => volumes.includes(volume) && nodes.includes(node),
   );
   return await deleteAbsenceRecords(env, absences);
-}
-
-/**
- * Makes given-up writes count again if their node has returned before the accepted copy was used. If the CIB
- * cannot be written, the daemon's next pass tries again.
- */
-export async function withdrawLapsedConsents(env: Env, snapshot: InstancesSnapshot): Promise<void> {
-  const { access, answers, records, instances } = snapshot;
-  if (access === undefined || records === undefined) return;
-
-  const copies = [...access.config.nodes.values()]
-    .filter(({ name, offline }) => !offline && answers.get(name)?.kind === 'answered')
-    .flatMap(({ name, drbdDisks }) =>
-      drbdDisks.map(({ volume, instance }) => ({
-        volume,
-        node: name,
-        state: instances.get(instance)?.state.kind,
-      })),
-    );
-  const lapsed = listLapsedConsents(records, copies);
-  if (lapsed.length === 0) return;
-
-  const writeQuorum = await checkQuorumForCibWrite(env);
-  if (writeQuorum.kind === 'failed') return;
-
-  const restored = lapsed.map((record) => formatNewerDataRecord({ ...record, isGivenUp: false }));
-  await commitCibProperties(env, restored);
 }
 
 /**

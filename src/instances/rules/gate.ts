@@ -43,6 +43,8 @@ export interface GuestOperationFacts extends Omit<ObservedInstance, 'state'> {
   readonly instance: Pick<ConfiguredInstance, 'name' | 'primary' | 'secondaries'>;
   /** Whether Ganeti will skip stopping the guest on its primary node, for example if that node is offline. */
   readonly skipsPrimary: boolean;
+  /** Whether ganeti-ha has submitted the opcode, and the instance's primary node is offline. */
+  readonly isOwnRepair: boolean;
 }
 
 /** A reason to refuse starting or moving a guest, such as the risk of running it twice. */
@@ -164,6 +166,10 @@ function findCopyDanger(facts: GuestOperationFacts): GuestOperationRisk | undefi
   if (bad === undefined) return undefined;
 
   if (facts.isReplaced) return describeReplacedMirror(instance.name);
+
+  // A repair plans a failover to an outdated copy only with a new consent, which it records just before the job.
+  // Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
+  if (bad.wasAccepted === true && facts.isOwnRepair) return undefined;
 
   // Allow a start on an inconsistent, diskless or syncing copy, because DRBD then reads from the peer. If the
   // peer is unreachable, DRBD refuses the promotion and no harm is done.

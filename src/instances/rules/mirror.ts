@@ -20,6 +20,7 @@ import {
   type DrbdCibState,
   findAbsenceRecord,
   findNewerDataRecord,
+  findPeerNewerDataRecord,
   hasSealRecord,
   mustRecordUnreplicatedWrites,
   type NewerDataRecord,
@@ -116,9 +117,26 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   }
 
   if (local === undefined || records === undefined) return { kind: 'unknown' };
-  if (peerRecord?.isGivenUp === true) return GOOD;
+  if (peerRecord?.isGivenUp === true) return judgeAcceptedCopy(facts, node, peerRecord);
 
   return judgeWithoutPeerRecord(facts, node, { volume, local, records });
+}
+
+/**
+ * Judges a copy whose peer's writes were given up. The consent covers only the failover that followed it.
+ *
+ * If the instance is on the peer's node again, it may have written there since: DRBD promotes that copy without
+ * calling the handler, because it knows that the accepted copy is outdated.
+ * Scenario: `an-unused-consent-does-not-cover-a-later-failure`.
+ */
+function judgeAcceptedCopy(facts: MirrorFacts, node: string, givenUp: NewerDataRecord): CopyState {
+  const isChosen = node === facts.primary || hasBeenSuperseded(facts, givenUp);
+  return isChosen ? GOOD : { kind: 'outdated', sinceMs: givenUp.sinceMs, wasAccepted: true };
+}
+
+/** Whether the peer of a given-up copy has been promoted since the consent. */
+function hasBeenSuperseded({ records }: MirrorFacts, { volume, node }: NewerDataRecord): boolean {
+  return records !== undefined && findPeerNewerDataRecord(records, volume, node) !== undefined;
 }
 
 /** Judges a copy whose peer is not recorded as ahead, by whether that peer could have written unnoticed. */
@@ -348,12 +366,16 @@ function decideMirrorState(
   return mayNeedSecondary && assessDrbdCopy(facts, secondary).kind === 'unknown' ? 'unknown' : 'none';
 }
 
-function findGivenUpWrites({ primary, secondary, volumes, records }: MirrorFacts): ObservedMirror['givenUp'] {
+function findGivenUpWrites(facts: MirrorFacts): ObservedMirror['givenUp'] {
+  const { primary, secondary, volumes, records } = facts;
   const record = records?.ahead.find(
     ({ volume, node, isGivenUp }) =>
       isGivenUp && volumes.includes(volume) && [primary, secondary].includes(node),
   );
-  return record && { node: record.node, sinceMs: record.sinceMs };
+  if (record === undefined) return undefined;
+
+  const isUnused = !hasBeenSuperseded(facts, record);
+  return { node: record.node, sinceMs: record.sinceMs, ...(isUnused && { isUnused }) };
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import { DRBD_LOCK_FILE } from '../../../src/env/paths.ts';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, listenToGuests, qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
@@ -59,6 +60,12 @@ async function convertToPlainOnSecondary(lab: Lab, instance: string): Promise<vo
   await runStep(lab, master, `gnt-instance modify --disk-template plain ${instance}`);
 }
 
+/** Holds the lock of the DRBD records in the name of pid 1, as if the node died before its next monitor. */
+async function keepMonitorFromRecording(lab: Lab, host: string): Promise<void> {
+  const identity = `1 $(cut -d' ' -f22 /proc/1/stat)`;
+  await waitUntilSucceeds(lab, host, `set -o noclobber; echo "${identity}" > ${DRBD_LOCK_FILE}`);
+}
+
 /** Waits until the CIB of `host` says that `count` copies have left h1. */
 async function waitForDepartures(lab: Lab, host: string, count: number): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
@@ -107,7 +114,7 @@ testInLab('a stopped guest reaches its doubtful copy by the printed advice', ope
   assertNothingLost(client.verdict());
 });
 
-testInLab('an unused consent lapses when the lost node is readmitted', openPair, async (lab, t) => {
+testInLab('an unused consent does not cover a later failure', openPair, async (lab, t) => {
   const client = await startGuest(lab, t);
   const isGivenUp = async () => (await readRecords(lab, 'h2')).ahead.some((record) => record.isGivenUp);
 
@@ -123,11 +130,19 @@ testInLab('an unused consent lapses when the lost node is readmitted', openPair,
   assert.ok(await isGivenUp());
 
   await bootAndReadmit(lab, 'h1');
-  await lab.waitFor('the end of the consent', async () => !(await isGivenUp()), 180_000, 1_000);
-  await waitForAheadRecords(lab, ['h1']);
+  await waitForStatus(lab, /db.*To keep them.*activate-disks/, 180_000);
 
   await runStep(lab, 'h2', 'gnt-instance failover --force db');
+  await keepMonitorFromRecording(lab, 'h1');
   await runStep(lab, 'h2', 'gnt-instance startup db');
+  await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
+  await lab.kill('h1');
+
+  await waitForStatus(lab, /GNH434 db.*--accept-old-copy/, 180_000);
+  assert.ok(await isGivenUp());
+  assert.deepEqual(await qemuStates(lab, 'db'), {});
+
+  await bootAndReadmit(lab, 'h1');
   await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
   assertNothingLost(client.verdict());
 });

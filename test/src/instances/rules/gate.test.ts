@@ -19,12 +19,19 @@ const START: GuestOperationFacts = {
   unseenOn: [],
   mirror: 'none',
   skipsPrimary: false,
+  isOwnRepair: false,
 };
 
 const on = (node: string, activity: GuestProcessState): Guest => ({ node, activity, detail: activity });
 
 const badOn = (node: string, kind: UnusableDrbdCopy['kind'] = 'outdated') =>
   ({ mirror: 'behind', badCopies: [{ node, kind, sinceMs: 0 }] }) as const;
+
+const FAILOVER_TO_ACCEPTED_COPY = {
+  operation: 'failover',
+  mirror: 'behind',
+  badCopies: [{ node: 'h2', kind: 'outdated', sinceMs: 0, wasAccepted: true }],
+} as const;
 
 const REFUSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
   'a start while the guest runs on another node': { guests: [on('h2', 'running')] },
@@ -34,6 +41,12 @@ const REFUSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
   },
   'a start on an outdated copy': badOn('h1'),
   'a failover to an outdated copy': { operation: 'failover', ...badOn('h2') },
+  'a repair that fails over to an outdated copy without consent': {
+    operation: 'failover',
+    isOwnRepair: true,
+    ...badOn('h2'),
+  },
+  'a failover by hand that relies on an earlier consent': FAILOVER_TO_ACCEPTED_COPY,
   'a failover to a doubtful copy': { operation: 'failover', ...badOn('h2', 'doubtful') },
   'a failover to an incomplete copy': {
     operation: 'failover',
@@ -76,6 +89,7 @@ const REFUSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
 };
 
 const PASSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
+  'the repair for which an outdated copy was accepted': { ...FAILOVER_TO_ACCEPTED_COPY, isOwnRepair: true },
   'a start on the newer copy': badOn('h2'),
   'a start on a copy that DRBD is updating': { ...badOn('h1'), mirror: 'syncing' },
   'a start on an incomplete copy, which DRBD refuses by itself': badOn('h1', 'incomplete'),

@@ -75,6 +75,7 @@ function factsOf({
 
 const AHEAD = { records: armedWith(aheadOn('a')) };
 const GIVEN_UP = { records: armedWith(aheadOn('a', true)) };
+const FAILED_OVER = { primary: 'b', secondary: 'a' };
 const FENCED = { history: { connectedMs: CONNECTED_MS, end: 'fenced' } } as const;
 const LOST = { history: { connectedMs: CONNECTED_MS, end: 'lost' } } as const;
 const DEAD = { a: 'dead', b: 'waiting', ...LOST } as const;
@@ -161,8 +162,8 @@ describe('the copy on the secondary node', () => {
       'outdated',
     ],
     [
-      'if these writes were given up',
-      { a: 'no device', b: 'no device', unrecordedMs: 1, ...GIVEN_UP },
+      'if these writes were given up, and the instance has failed over to it',
+      { a: 'no device', b: 'no device', unrecordedMs: 1, ...GIVEN_UP, ...FAILED_OVER },
       'good',
     ],
     ['if its peer writes alone, and its own node is silent', { a: 'alone', b: 'no-reply' }, 'outdated'],
@@ -175,8 +176,14 @@ describe('the copy on the secondary node', () => {
       'good',
     ],
     [
-      'after the writes of its peer were given up',
-      { ...DEAD, records: { ...EMPTY_DRBD_CIB_STATE, ahead: [aheadOn('a', true)] } },
+      'after the writes of its peer were given up, and the instance has failed over to it',
+      { ...DEAD, ...FAILED_OVER, records: { ...EMPTY_DRBD_CIB_STATE, ahead: [aheadOn('a', true)] } },
+      'good',
+    ],
+    ['in spite of an earlier consent, if the instance is on its peer', { ...DEAD, ...GIVEN_UP }, 'outdated'],
+    [
+      'if it has been promoted since the consent, whatever the configuration says',
+      { ...DEAD, records: armedWith(aheadOn('a', true), aheadOn('b')) },
       'good',
     ],
     ['during its resync', { a: 'source', b: 'target' }, 'incomplete'],
@@ -359,9 +366,19 @@ describe('a mirror', () => {
     ],
     [
       'names the copy that has the writes which were given up',
-      { ...DEAD, ...GIVEN_UP },
+      { ...DEAD, ...FAILED_OVER, records: armedWith(aheadOn('a', true), aheadOn('b')) },
       false,
-      { mirror: 'behind', givenUp: { node: 'a', sinceMs: SINCE_MS } },
+      {
+        mirror: 'behind',
+        badCopies: [{ node: 'a', kind: 'outdated', sinceMs: SINCE_MS }],
+        givenUp: { node: 'a', sinceMs: SINCE_MS },
+      },
+    ],
+    [
+      'says that the writes which were given up can be saved, until the other copy is promoted',
+      { ...DEAD, ...FAILED_OVER, ...GIVEN_UP },
+      false,
+      { mirror: 'behind', givenUp: { node: 'a', sinceMs: SINCE_MS, isUnused: true } },
     ],
   ];
   for (const [title, given, isRunning, expected] of cases) {
@@ -426,7 +443,8 @@ describe('the secondary copy of a mirror with protocol A', () => {
     assert.equal(assessDrbdCopy(factsOf({ ...DEAD, history }), 'b').kind, 'good');
   });
 
-  it('is good with consent', () => assert.equal(judge({ ...DEAD, ...GIVEN_UP }, 'waiting'), 'good'));
+  it('is good with consent', () =>
+    assert.equal(judge({ ...DEAD, ...GIVEN_UP, ...FAILED_OVER }, 'waiting'), 'good'));
 
   it('is doubtful before its node has noted the protocol', () => {
     const answers = new Map([
