@@ -67,8 +67,7 @@ async function started(host: string, pacemaker: string): Promise<void> {
   await waitForGaneti(lab);
   if (pacemaker === 'setup') {
     console.log('running gnt-ha setup');
-    await runSetup(lab);
-    await lab.exec('h1', ['/etc/lab/slow-down.sh']);
+    await Promise.all([runSetup(lab), lab.exec('h1', ['/etc/lab/slow-down.sh'], { timeoutMs: 400_000 })]);
     const status = await lab.waitFor(
       'a healthy cluster',
       () => lab.exec('h1', ['gnt-ha', 'status']),
