@@ -89,6 +89,15 @@ function judgeAll(node: string, cases: readonly Case[], common: Partial<Given> =
   }
 }
 
+describe('an accepted copy that the instance has not failed over to', () => {
+  it('is marked as accepted, so that the gate lets the repair with that consent pass', () =>
+    assert.deepEqual(assessDrbdCopy(factsOf({ ...DEAD, ...GIVEN_UP }), 'b'), {
+      kind: 'outdated',
+      sinceMs: SINCE_MS,
+      wasAccepted: true,
+    }));
+});
+
 describe('a copy with several outdated disks', () => {
   const early = { ...aheadOn('a', false, 'early'), sinceMs: SINCE_MS - 60_000 };
   const records = armedWith(early, aheadOn('a', false, 'late'));
