@@ -67,8 +67,13 @@ async function makeBox(release: string, box: string, work: string): Promise<void
   console.log(box);
 }
 
-/** Runs a command in the project, in a root with Vagrant and libvirt. A real Vagrant lab of this project stays untouched. */
-async function runWithLibvirt(argv: readonly string[], work: string): Promise<number> {
+/**
+ * Runs a command in the project, in a root with Vagrant and libvirt. A real Vagrant lab of this project stays
+ * untouched.
+ *
+ * @param deb The package that the machines install, if the command starts any.
+ */
+async function runWithLibvirt(argv: readonly string[], work: string, deb?: string): Promise<number> {
   // Always the same Vagrant and libvirt, whatever this computer has.
   process.env.LAB_BASE = await buildDebianRoot('trixie');
   const { lower } = await layerWith(VAGRANT_PACKAGES);
@@ -81,10 +86,11 @@ async function runWithLibvirt(argv: readonly string[], work: string): Promise<nu
 
   const settings = Object.entries(process.env).filter(([name]) => name.startsWith('LAB_'));
   const env = Object.fromEntries(settings.map(([name, value = '']) => [name, value]));
-  // The package may be outside the project, where the other root would not see it.
-  const deb = await preparePackage();
-  binds.push({ source: dirname(deb), target: '/mnt/package', readOnly: true });
-  env.LAB_PACKAGE = join('/mnt/package', basename(deb));
+  if (deb !== undefined) {
+    // The package may be outside the project, where the other root would not see it.
+    binds.push({ source: dirname(deb), target: '/mnt/package', readOnly: true });
+    env.LAB_PACKAGE = join('/mnt/package', basename(deb));
+  }
 
   const options = { lower, binds, env, keep: work, cwd: '/project', show: true, check: false };
   const { code } = await enterOverlay(['test/vagrant/emulated.sh', ...argv], {
@@ -116,13 +122,13 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const box = join(CACHE, `debian-${debian}.box`);
   if (command === 'box' || !existsSync(box)) await makeBox(release, box, work);
   if (command === 'box') return 0;
+
+  const deb = await preparePackage();
   if (command === 'watchdog') {
-    return await runWithLibvirt(
-      ['sh', 'packaging/with-setup.sh', 'node', 'test/vagrant/watchdog.drill.ts'],
-      work,
-    );
+    const drill = ['sh', 'packaging/with-setup.sh', 'node', 'test/vagrant/watchdog.drill.ts'];
+    return await runWithLibvirt(drill, work, deb);
   }
-  return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work);
+  return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work, deb);
 }
 
 process.exitCode = await main(process.argv.slice(2));
