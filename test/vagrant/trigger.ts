@@ -2,7 +2,7 @@
 
 import { chmodSync, cpSync, existsSync, lstatSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { runCommand } from '../lab/command.ts';
+import { CommandFailed, runCommand } from '../lab/command.ts';
 import { runSetup } from '../lab/configure.ts';
 import { formGaneti, waitForGaneti, waitForMembers } from '../lab/form.ts';
 import { startHolder } from '../lab/holder/client.ts';
@@ -66,19 +66,39 @@ async function started(host: string, pacemaker: string): Promise<void> {
   await formGaneti(lab);
   await waitForGaneti(lab);
   if (pacemaker === 'setup') {
-    console.log('running gnt-ha setup');
-    await Promise.all([runSetup(lab), lab.exec('h1', ['/etc/lab/slow-down.sh'], { timeoutMs: 400_000 })]);
-    const status = await lab.waitFor(
-      'a healthy cluster',
-      () => lab.exec('h1', ['gnt-ha', 'status']),
-      60_000,
-      3_000,
-    );
-    console.log(status.stdout);
+    await setUpHighAvailability();
   } else {
     await waitForMembers(lab);
   }
   writeFileSync(mark('cluster'), '');
+}
+
+/** Runs `gnt-ha setup`, and waits until the cluster is healthy. */
+async function setUpHighAvailability(): Promise<void> {
+  console.log('running gnt-ha setup');
+  await Promise.all([
+    runSetup(lab).catch(reportFailedCheck),
+    lab.exec('h1', ['/etc/lab/slow-down.sh'], { timeoutMs: 400_000 }),
+  ]);
+
+  const queryStatus = () => lab.exec('h1', ['gnt-ha', 'status']);
+  const status = await lab.waitFor('a healthy cluster', queryStatus, 60_000, 3_000);
+  console.log(status.stdout);
+}
+
+/**
+ * Prints the output of a setup that has failed only in its final `gnt-ha check`, and rethrows any other error.
+ * The check allows a node a few seconds to answer, which emulated machines exceed just after their setup.
+ */
+function reportFailedCheck(error: unknown): void {
+  const hasDoneAllSteps =
+    error instanceof CommandFailed &&
+    error.result.stdout.includes('Done with all steps, but the check failed');
+  if (!hasDoneAllSteps) {
+    throw error;
+  }
+
+  console.log(`${error.message}\nwaiting for the cluster to become healthy`);
 }
 
 /** The last machine takes the BMCs and all files with it. */
