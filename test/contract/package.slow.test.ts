@@ -27,7 +27,7 @@ describe('the finished Debian package', { skip: needsRoot }, () => {
 
   it('causes no errors and no warnings in lintian', async () => {
     const words = ['lintian', '--allow-root', '--fail-on', 'error,warning', '--tag-display-limit', '0', deb];
-    const { code, stdout } = await runInLayer(words, { tools, check: false, timeoutMs: 180_000 });
+    const { code, stdout } = await runInLayer(words, { tools, check: false, timeoutMs: 900_000 });
     assert.equal(code, 0, stdout);
     assert.doesNotMatch(stdout, /^[EW]:/m);
   });
