@@ -4,6 +4,7 @@ import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
 import { type Attempt, DONE, failure, tryOrUndefined } from './attempt.ts';
 import type { Command, CommandOutcome, Env, UdpExchange } from './env.ts';
+import { startTimeout } from './timeout.ts';
 
 /**
  * Returns the PID and the start time of a process, by default this one, as a line of text. Stored in a file,
@@ -282,18 +283,18 @@ async function awaitEnd<Result>(
   let grace: NodeJS.Timeout | undefined;
   const unkillable = Promise.withResolvers<undefined>();
 
-  const timer = setTimeout(() => {
+  const cancelTimeout = startTimeout(timeoutMs, () => {
     killed = child.pid === undefined ? [] : killTree(child.pid);
     closePipes();
     grace = setTimeout(unkillable.resolve, KILL_GRACE_MS, undefined);
-  }, timeoutMs);
+  });
   const closePipes = (): void => {
     child.stdout?.destroy();
     child.stderr?.destroy();
   };
 
   child.once('exit', () => {
-    clearTimeout(timer);
+    cancelTimeout();
     clearTimeout(grace);
     // The grace period is split into two timers. If this process is suspended meanwhile, it still gets one
     // chance to read the pipes before they are closed.
@@ -303,7 +304,7 @@ async function awaitEnd<Result>(
   });
 
   const result = await Promise.race([ended, unkillable.promise]);
-  clearTimeout(timer);
+  cancelTimeout();
   clearTimeout(grace);
   return { result, killed };
 }
