@@ -1,5 +1,5 @@
 #!/bin/bash
-# In an emulated machine one monitor takes up to ten seconds. With the documented intervals, Ganeti would get no CPU.
+# In an emulated machine one monitor takes up to 40 seconds. With the documented intervals, Ganeti would get no CPU.
 
 set -euo pipefail
 [ "$(systemd-detect-virt)" = qemu ] || exit 0
@@ -10,5 +10,5 @@ until cibadmin --query --xpath '//primitive[@type="ganeti-master"]' >/dev/null 2
 done
 
 cibadmin --query --scope resources |
-  sed -E '/<op /{s/ interval="20s"/ interval="90s"/; s/ interval="60s"/ interval="600s" timeout="120s"/; s/ timeout="[36]0s"/ timeout="180s"/}' |
+  sed -E '/<op /{s/ interval="20s"/ interval="180s"/; s/ interval="60s"/ interval="600s" timeout="120s"/; s/ timeout="[36]0s"/ timeout="180s"/}' |
   cibadmin --modify --scope resources --xml-pipe
