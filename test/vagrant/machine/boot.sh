@@ -22,3 +22,17 @@ modprobe drbd
 mkdir -p /lab
 /etc/lab/watch.py 1 &
 /etc/lab/fake-guests.sh &
+
+# Ganeti fails a job whose process needs more than 30 s to start. An emulated machine manages that only if the job
+# does not share the CPU equally with the agents. Jobs inherit the priority of luxid, which any node may start later.
+prioritize_jobs() {
+  local pid_file=/run/ganeti/ganeti-luxid.pid
+  while sleep 10; do
+    if [ -s "$pid_file" ]; then renice --priority -15 --pid "$(<"$pid_file")" >/dev/null || true; fi
+  done
+}
+if [ "$(systemd-detect-virt)" = qemu ]; then
+  # With automatic groups, a priority counts only within one session.
+  sysctl --quiet --write kernel.sched_autogroup_enabled=0
+  prioritize_jobs &
+fi
