@@ -1,6 +1,6 @@
 // The demo on the virtual machines of Vagrant. Their instances answer ping, but write no records.
 
-import { addInstances, type NewInstance } from '../instances.ts';
+import { addInstances, listInstances, type NewInstance } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openMachines } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
@@ -39,7 +39,7 @@ export async function runMachineDemo(output: DemoOutput): Promise<DemoResult> {
 
   try {
     output.step('creating an instance on h3 and one on h1');
-    await wait('instances', addInstances(lab, [ON_PLAIN_NODE, ON_MASTER]));
+    await wait('instances', createInstances(lab, [ON_PLAIN_NODE, ON_MASTER]));
     await showCluster(lab, 'h1', output);
 
     const plain = await wait('plainFailover', killHostOf(lab, ON_PLAIN_NODE, output));
@@ -58,6 +58,23 @@ export async function runMachineDemo(output: DemoOutput): Promise<DemoResult> {
     if (!wasUp) await closeLab(lab);
     output.step(wasUp ? 'the machines stay. To remove them: vagrant destroy -f' : 'the machines are removed');
   }
+}
+
+/**
+ * Creates the instances, and repeats a failed creation. Ganeti allows a node 5 s to accept a call, which a busy
+ * emulated machine sometimes exceeds.
+ */
+async function createInstances(lab: Lab, wanted: readonly NewInstance[]): Promise<void> {
+  const createMissing = async (): Promise<true> => {
+    const existing = await listInstances(lab, 'h1');
+    await addInstances(
+      lab,
+      wanted.filter(({ name }) => !existing.has(name)),
+    );
+    return true;
+  };
+
+  await lab.waitFor('the creation of the instances', createMissing, 120_000, 1_000);
 }
 
 async function killHostOf(lab: Lab, instance: NewInstance, output: DemoOutput): Promise<FailureTimes> {
@@ -98,7 +115,7 @@ async function bringBack(lab: Lab, host: string): Promise<void> {
   // Ganeti's init script must not start daemons while `gnt-node add` restarts them.
   await succeeds(['systemctl', 'is-system-running', '--wait']);
   const readd = ['gnt-node', 'add', '--readd', '--no-ssh-key-check', fullName(host)];
-  await lab.exec('h1', readd, { timeoutMs: 120_000 });
+  await lab.waitFor(`${host} in Ganeti`, () => lab.exec('h1', readd, { timeoutMs: 120_000 }), 120_000, 1_000);
 
   // `gnt-node add` leaves ConfD stopped. On a real cluster ganeti-watcher starts it within five minutes.
   const startConfd = () => succeeds(['/usr/lib/ganeti/daemon-util', 'start', 'ganeti-confd']);
