@@ -7,8 +7,8 @@ export interface FailureTimes extends OfflineTimes {
   readonly killed: number;
   /** When the last of the host's instances was started elsewhere. */
   readonly started: number;
-  /** When the last guest on shared storage answered its client again. */
-  readonly heard: number;
+  /** When the last guest on shared storage answered its client again, or undefined if the host had none. */
+  readonly heard?: number | undefined;
   /** When the guest on DRBD answered its client again, or undefined if the host had none. */
   readonly heardOnDrbd?: number | undefined;
 }

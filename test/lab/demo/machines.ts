@@ -92,7 +92,9 @@ async function killHostOf(lab: Lab, instance: NewInstance, output: DemoOutput): 
   const { at: started, host } = await waitForStart(lab, name, victim, killed);
   output.step(`${name} (${template}) runs on ${host}`);
   await waitForPing(lab, name, true, output);
-  return { ...times, killed, started, heard: Date.now() / 1000 };
+
+  const heard = Date.now() / 1000;
+  return { ...times, killed, started, ...(template === 'drbd' ? { heardOnDrbd: heard } : { heard }) };
 }
 
 /** Waits until an instance starts or stops answering pings from h2, which survives the whole demo. */
