@@ -75,9 +75,12 @@ async function started(host: string, pacemaker: string): Promise<void> {
 
 /** Runs `gnt-ha setup`, and waits until the cluster is healthy. */
 async function setUpHighAvailability(): Promise<void> {
+  const virtualization = await lab.exec('h1', ['systemd-detect-virt'], { check: false });
+  const isEmulated = virtualization.stdout.trim() === 'qemu';
+
   console.log('running gnt-ha setup');
   await Promise.all([
-    runSetup(lab).catch(reportFailedCheck),
+    isEmulated ? runSetup(lab).catch(reportFailedCheck) : runSetup(lab),
     lab.exec('h1', ['/etc/lab/slow-down.sh'], { timeoutMs: 400_000 }),
   ]);
 
