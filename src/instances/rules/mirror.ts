@@ -134,7 +134,11 @@ function judgeAcceptedCopy(facts: MirrorFacts, node: string, givenUp: NewerDataR
   return isChosen ? GOOD : { kind: 'outdated', sinceMs: givenUp.sinceMs, wasAccepted: true };
 }
 
-/** Whether the peer of a given-up copy has been promoted since the consent. */
+/**
+ * Whether the peer of a given-up copy is recorded as ahead, which makes the consent final. That record comes
+ * from a promotion after the consent, or from a split brain before it.
+ * Scenario: `after-a-split-brain-a-consent-is-final-at-once`.
+ */
 function hasBeenSuperseded({ records }: MirrorFacts, { volume, node }: NewerDataRecord): boolean {
   return records !== undefined && findPeerNewerDataRecord(records, volume, node) !== undefined;
 }
