@@ -56,7 +56,9 @@ export async function runMachineDemo(output: DemoOutput): Promise<DemoResult> {
     return { plain, master, report };
   } finally {
     if (!wasUp) await closeLab(lab);
-    output.step(wasUp ? 'the machines stay. To remove them: vagrant destroy -f' : 'the machines are removed');
+    output.quote(
+      wasUp ? 'The machines stay. To remove them: vagrant destroy -f' : 'The machines are removed.',
+    );
   }
 }
 
@@ -119,8 +121,9 @@ async function bringBack(lab: Lab, host: string): Promise<void> {
   const readd = ['gnt-node', 'add', '--readd', '--no-ssh-key-check', fullName(host)];
   await lab.waitFor(`${host} in Ganeti`, () => lab.exec('h1', readd, { timeoutMs: 120_000 }), 120_000, 1_000);
 
-  // `gnt-node add` leaves ConfD stopped. On a real cluster ganeti-watcher starts it within five minutes.
-  const startConfd = () => succeeds(['/usr/lib/ganeti/daemon-util', 'start', 'ganeti-confd']);
+  // `gnt-node add` may leave ConfD stopped, until ganeti-watcher runs this command within five minutes.
+  // A plain `start` fails on Debian if ConfD is already running.
+  const startConfd = () => succeeds(['/usr/lib/ganeti/daemon-util', 'check-and-start', 'ganeti-confd']);
   await lab.waitFor(`ConfD on ${host}`, startConfd, 30_000);
 
   await waitForSameConfiguration(lab);
