@@ -1,5 +1,6 @@
 // Reads what `gnt-ha check` needs from the CIB: agents, timeouts, constraints and fence devices.
 
+import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import {
   type FencingSetup,
@@ -55,10 +56,8 @@ interface AgentSetup {
   readonly type: string;
   readonly cloned: boolean;
   readonly notify: boolean;
-  /**
-   * The operations whose timeout is shorter than the agent needs, or undefined if its metadata is unreadable.
-   */
-  readonly short: readonly ShortTimeout[] | undefined;
+  /** The operations whose timeout is shorter than the agent needs, or why its metadata could not be read. */
+  readonly short: Result<readonly ShortTimeout[]>;
   readonly monitored: boolean;
 }
 
@@ -130,7 +129,7 @@ const DEFAULT_TIMEOUT_SECONDS = 20;
 
 function readAgentSetup(
   agent: ConfiguredResource,
-  needed: ReadonlyMap<string, number> | undefined,
+  needed: Result<ReadonlyMap<string, number>>,
   fallbackSeconds: number,
 ): AgentSetup {
   const clone = agent.containers.find(({ name }) => name === 'clone' || name === 'master');
@@ -144,7 +143,7 @@ function readAgentSetup(
     const seconds = named.map(({ attributes }) => parseSeconds(attributes.timeout) ?? fallbackSeconds);
     return seconds.length === 0 ? fallbackSeconds : Math.min(...seconds);
   };
-  const short = [...(needed ?? [])]
+  const short = [...(needed.value ?? [])]
     .filter(([operation]) => hasNotify || operation !== 'notify')
     .map(([operation, neededSeconds]) => ({ operation, seconds: shortestOf(operation), neededSeconds }))
     .filter(({ seconds, neededSeconds }) => seconds < neededSeconds);
@@ -155,7 +154,7 @@ function readAgentSetup(
     type: agent.type,
     cloned: clone !== undefined,
     notify: hasNotify,
-    short: needed === undefined ? undefined : short,
+    short: needed.kind === 'failed' ? needed : { kind: 'ok', value: short },
     monitored: hasMonitor(agent),
   };
 }
@@ -187,11 +186,17 @@ async function queryAdvertisedTimeouts(
   env: Env,
   type: string,
   timeoutMs: number,
-): Promise<ReadonlyMap<string, number> | undefined> {
+): Promise<Result<ReadonlyMap<string, number>>> {
   const args = ['--show-metadata', `ocf:ganeti:${type}`];
-  const { value: root } = await queryXml(env, ['crm_resource', ...args], timeoutMs);
-  const actions = childrenOf(childOf(root, 'actions'), 'action');
-  if (actions.length === 0) return undefined;
+  const metadata = await queryXml(env, ['crm_resource', ...args], timeoutMs);
+  if (metadata.kind === 'failed') {
+    return metadata;
+  }
+
+  const actions = childrenOf(childOf(metadata.value, 'actions'), 'action');
+  if (actions.length === 0) {
+    return failure('it lists no actions');
+  }
 
   const timeouts = new Map<string, number>();
   for (const { attributes } of actions) {
@@ -200,7 +205,7 @@ async function queryAdvertisedTimeouts(
     if (seconds !== undefined && OPERATIONS.includes(name)) timeouts.set(name, seconds);
   }
 
-  return timeouts;
+  return { kind: 'ok', value: timeouts };
 }
 
 /** Lists the ids of a resource and of the groups and clones that contain it. */

@@ -107,11 +107,18 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
     if (!monitored) {
       return critical(`${primitive} has no monitor`, advisePacemakerSetting('add one with interval=20s'));
     }
-    if (!short) return unknown(`the metadata of ${type} cannot be read`, advise('Install ganeti-ha again'));
+    if (short.kind === 'failed') {
+      return unknown(
+        `the metadata of ${type} cannot be read (${short.message})`,
+        advise(
+          'Repeat the check when this node is less busy. If the agent is missing or damaged, install ganeti-ha again',
+        ),
+      );
+    }
 
-    const texts = short.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
+    const texts = short.value.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
     const text = `timeouts of ${primitive} are too short: ${texts.join(', ')}`;
-    return short.length > 0 && warning(text, advisePacemakerSetting('raise them'));
+    return texts.length > 0 && warning(text, advisePacemakerSetting('raise them'));
   });
 
   const text = `Pacemaker never retries ${formatTruncatedList(neverRetried)} after a failed start`;

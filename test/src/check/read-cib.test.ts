@@ -39,14 +39,26 @@ describe("Pacemaker's configuration", () => {
       notify: true,
       monitored: true,
     });
-    assert.deepEqual(node?.short, [{ operation: 'start', seconds: 60, neededSeconds: 300 }]);
-    assert.deepEqual(master?.short, [], 'it gets no notifications, so it needs no time for them');
+    assert.deepEqual(node?.short.value, [{ operation: 'start', seconds: 60, neededSeconds: 300 }]);
+    assert.deepEqual(master?.short.value, [], 'it gets no notifications, so it needs no time for them');
   });
 
   it('gives an operation without a timeout 20 s, as Pacemaker does', async () => {
     machine.put(CIB_FILE, capture('cib/documented.xml').replace(/<op name="stop"[^>]*>/g, ''));
     const setup = await readPacemakerSetup(env, 1_000);
-    assert.deepEqual(setup?.agents[1]?.short, [{ operation: 'stop', seconds: 20, neededSeconds: 60 }]);
+    assert.deepEqual(setup?.agents[1]?.short.value, [{ operation: 'stop', seconds: 20, neededSeconds: 60 }]);
+  });
+
+  it('keeps the reason why the metadata of an agent could not be read', async () => {
+    machine.put(CIB_FILE, capture('cib/documented.xml'));
+    const failing = { ...env, run: async () => printed('', 1, 'No such file or directory') };
+
+    const setup = await readPacemakerSetup(failing, 1_000);
+
+    assert.deepEqual(setup?.agents[0]?.short, {
+      kind: 'failed',
+      message: 'crm_resource: exit code 1 (No such file or directory)',
+    });
   });
 
   it('never tries a resource again without a failure-timeout of its own, or a default', async () => {

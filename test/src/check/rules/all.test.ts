@@ -58,7 +58,16 @@ type AgentSetup = PacemakerSetup['agents'][number];
 
 function agent(type: string, changes: Partial<AgentSetup> = {}): AgentSetup {
   const cloned = type === 'ganeti-node';
-  return { id: type, primitive: type, type, cloned, notify: cloned, short: [], monitored: true, ...changes };
+  return {
+    id: type,
+    primitive: type,
+    type,
+    cloned,
+    notify: cloned,
+    short: { kind: 'ok', value: [] },
+    monitored: true,
+    ...changes,
+  };
 }
 
 function known<T>(value: T): ValueOrUnknown<T> {
@@ -279,6 +288,7 @@ const NO_REPLY = { kind: 'unknown', message: 'no answer in time' } as const;
 const pacemaker = (changes: Partial<State>): Changes => ({ snapshot: withState(changes) });
 const nodeAgent = (changes: Partial<AgentSetup>) =>
   setup({ agents: AGENTS.with(0, agent('ganeti-node', changes)) });
+const SLOW_AGENT = nodeAgent({ short: { kind: 'failed', message: 'crm_resource: no answer in time' } });
 const onB = (report: Parameters<typeof reports>[0]) => master({ nodes: reports(report) });
 const certificate = (days: number, file = 'server.pem') => ({
   certificates: [{ file, endsMs: NOW + days * DAY_MS }],
@@ -626,7 +636,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     setup({ hasRemoteNodes: true, agents: AGENTS.with(0, agent('ganeti-node', { notify: false })) }),
     'ok',
   ],
-  ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
+  ['an agent that does not answer', SLOW_AGENT, 'unknown', 'timeouts'],
   ['a device that is never tried again', setup({ neverRetried: ['fence-a'] }), 'warning', 'timeouts'],
   ['startup-fencing=false', setup({ hasStartupFencing: false }), 'warning', 'fencing'],
   ['a lost monitor', { ...reporting('GNH381'), lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
@@ -713,6 +723,14 @@ it('only a certificate that already breaks a failover ends the protection, and t
 function protectionWith(changes: Changes): string | undefined {
   return verdictOf({ ...HEALTHY, ...changes }).protections[0]?.[1];
 }
+
+it('an agent that is only slow is not reported as a broken installation', () => {
+  const { results } = evaluateChecks({ ...HEALTHY, ...SLOW_AGENT });
+  const { text, remedy } = results.find(({ id }) => id === 'timeouts') ?? assert.fail('no finding');
+
+  assert.match(text, /no answer in time/);
+  assert.match(formatRemedy(remedy), /^Repeat the check/);
+});
 
 describe('an instance on a node whose BMC is distrusted', () => {
   const distrust = (changes: Changes): Changes => ({
