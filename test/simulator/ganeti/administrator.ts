@@ -274,7 +274,7 @@ function createGuestActions(ganeti: Ganeti): GuestActions {
     failDisk: (name, host) => failDisk(ganeti, hostOf(ganeti, host), name),
     resizeDisk: whereItRuns((ganetiHost, name) => beginResize(ganeti, ganetiHost, name)),
     setGuestWrites: (name, outcome) => {
-      ganeti.faults.guestWrites = { ...ganeti.faults.guestWrites, [name]: outcome };
+      ganeti.faults.guestWrites = new Map(ganeti.faults.guestWrites).set(name, outcome);
     },
     changeDrbd: (change) => Object.assign(ganeti.drbd, change),
     cutMirrors: (hosts) => {

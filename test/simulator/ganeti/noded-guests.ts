@@ -132,7 +132,9 @@ export function answerGuestsHook(
 }
 
 function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsHookAnswer<'report-guests'> {
-  const answering = [...ganetiHost.guests].filter(([name]) => ganeti.faults.guestWrites?.[name] !== 'hang');
+  const answering = [...ganetiHost.guests].filter(
+    ([name]) => ganeti.faults.guestWrites?.get(name) !== 'hang',
+  );
 
   return {
     guests: answering.map(([name, qemu]) => ({
@@ -154,7 +156,7 @@ function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsHookAnswer<
 
 /** Lets a running guest make one write since the last query, and returns what the hook concludes. */
 function countWrite({ faults, world }: Ganeti, name: string, qemu: Qemu): Pick<QemuState, 'diskFailures'> {
-  const outcome = qemu.status === 'running' ? (faults.guestWrites?.[name] ?? 'succeed') : 'cease';
+  const outcome = qemu.status === 'running' ? (faults.guestWrites?.get(name) ?? 'succeed') : 'cease';
   const failed = (qemu.writes?.failed ?? 0) + Number(outcome === 'fail');
   const succeeded = (qemu.writes?.succeeded ?? 0) + Number(outcome === 'succeed');
 

@@ -249,7 +249,7 @@ export async function startOnPrimary(
     throw new OpcodeError('OpExecError', NOT_ACTIVATED);
   }
 
-  const startMs = ganeti.faults.startMs?.[name];
+  const startMs = ganeti.faults.startMs?.get(name);
   if (startMs !== undefined) await operation.task.sleep(startMs);
 
   const errorText = `Could not start instance ${name} on node ${on}`;

@@ -250,11 +250,11 @@ export interface GanetiFaults {
   /** Pacemaker names of the hosts whose network for DRBD is cut. */
   cutMirrors?: readonly string[];
   /** What happens to the writes of each instance, on any host. By default they succeed. */
-  guestWrites?: Readonly<Record<string, GuestWrites>>;
+  guestWrites?: ReadonlyMap<string, GuestWrites>;
   /** The duration of the post hooks of a failover, by the Ganeti name of the target node. */
   postHookMs?: Readonly<Record<string, number>>;
   /** The time that noded needs to start an instance, by the instance's full name. */
-  startMs?: Readonly<Record<string, number>>;
+  startMs?: ReadonlyMap<string, number>;
   /** How long each node needs to say which files and how much free memory it has. */
   surveyMs?: number;
   /** The storage that hangs (see `identifyStorage`), except while the instance `server` runs. */

@@ -49,7 +49,8 @@ function unitOf(unit: string | undefined): number {
 
 /**
  * Parses lines of the form `TIME VERB WORD…`, sorted by time. TIME counts from the start of the scenario, `+TIME`
- * from the previous line. Ignores blank lines and text after `#`. Throws ScenarioError.
+ * from the previous line. Ignores blank lines and text after `#`. In a word, `\u0020` stands for a blank, and likewise
+ * for any other character. Throws ScenarioError.
  */
 export function parseCommands(text: string, file: string): readonly ScenarioCommand[] {
   const commands: ScenarioCommand[] = [];
@@ -70,9 +71,15 @@ export function parseCommands(text: string, file: string): readonly ScenarioComm
     if (atMs < previousMs) throw new ScenarioError(file, line, `${time} is before the line above it`);
     if (verb === undefined) throw new ScenarioError(file, line, 'a time without a command');
 
-    commands.push({ atMs, verb, words, line, text: [verb, ...words].join(' ') });
+    commands.push({ atMs, verb, words: words.map(decodeWord), line, text: [verb, ...words].join(' ') });
   }
   return commands;
+}
+
+function decodeWord(word: string): string {
+  return word.replace(/\\u([0-9a-f]{4})/g, (_, code: string) =>
+    String.fromCharCode(Number.parseInt(code, 16)),
+  );
 }
 
 const hostName = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]*$/i, 'a host needs a name such as h1'));
@@ -80,7 +87,10 @@ const hostName = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]*$/i, 'a host ne
 const mebibytes = v.pipe(v.number(), v.integer(), v.minValue(1));
 
 const INSTANCE = v.strictObject({
-  name: hostName,
+  /** Any text, as for Ganeti's rename without a name check. */
+  name: v.pipe(v.string(), v.nonEmpty()),
+  /** Whether `name` is the full name. Otherwise it gets the domain, and is written in lower case. */
+  renamed: v.optional(v.boolean()),
   template: v.picklist(DISK_TEMPLATES),
   primary: hostName,
   /** The secondary node, which DRBD requires and no other template allows. */

@@ -115,7 +115,7 @@ export const instanceVerbs: Verbs = {
     description: 'each start of this instance takes DURATION from now on',
     act: ({ ganeti }, [name = '', duration = '']) => {
       const fullName = findEntry(ganeti.instances(), name).name;
-      ganeti.faults.startMs = { ...ganeti.faults.startMs, [fullName]: parseDurationArgument(duration) };
+      ganeti.faults.startMs = new Map(ganeti.faults.startMs).set(fullName, parseDurationArgument(duration));
     },
   },
   'storage-hangs': {

@@ -227,7 +227,9 @@ function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => s
     clusterTags: cluster.tags,
     groupTags: cluster.group_tags,
     nodeTags: cluster.node_tags,
-    instances: cluster.instances.map((instance) => ({ ...instance, name: ganetiName(instance.name) })),
+    instances: cluster.instances.map((instance) =>
+      instance.renamed ? instance : { ...instance, name: ganetiName(instance.name) },
+    ),
     nodeMemory: cluster.node_memory,
     memoryOf: cluster.memory_of,
     nodeDisk: cluster.node_disk,
