@@ -142,12 +142,12 @@ function findWorkInProgress({ nodes, jobs, nowMs }: RepairFacts, plan: RepairPla
 
 /** Returns why the state of this node would mislead hbal. */
 function findNodeObstacle(node: RepairNode, settings: BalanceSettings): string | undefined {
-  const { name, state, offlineBy, isGoingDown, isOff } = node;
+  const { name, state, offlineBy, isGoingDown, isSilent } = node;
   if (state === 'unknown') return `it is not known whether ${name} is up`;
 
-  // Ganeti still lists a node that is shutting down or switched off as online, so hbal could move instances
+  // Ganeti still lists a node that is shutting down or silent as online, so hbal could move instances
   // to it.
-  if (isGoingDown === true || isOff === true) return `${name} goes down, or is switched off`;
+  if (isGoingDown === true || isSilent === true) return `${name} goes down, or does not answer`;
   if (offlineBy !== undefined) return `job ${offlineBy} marks ${name} offline`;
 
   // Balancing by load must wait for a dead node: if one node reports no load, hbal ignores the load of all

@@ -82,11 +82,6 @@ export type NodeGuestsReport =
   | {
       readonly kind: 'no-reply';
       readonly message: string;
-      /**
-       * Whether the node seems to be powered off: it has left the cluster cleanly and shows no sign of life.
-       * Unlike fencing, this does not prove that its guests have stopped.
-       */
-      readonly isOff?: true;
       /** Whether noded runs on the node, but rejects this master. */
       readonly isRefused?: true;
       /** Whether the node may be running any guest for another master. See `mayRunGuestsOfOtherMaster`. */
@@ -143,10 +138,6 @@ export type InstanceState =
   | {
       readonly kind: 'unknown';
       readonly because: string;
-      /**
-       * Whether the guest's node seems to be off. The guest is then shown as down, but nothing acts on it.
-       */
-      readonly isNodeOff?: true;
       /** The node that may be running the guest for another master. */
       readonly rejectedBy?: string;
     };

@@ -474,7 +474,8 @@ function findRemainingGuest(
 const TEMPORARY_BLOCKS: readonly RepairBlockReason[] = [
   'node-unknown',
   'not-observed',
-  'node-off',
+  'node-silent',
+  'node-absent',
   'migration',
   'busy',
   'user-down',

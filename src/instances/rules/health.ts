@@ -20,14 +20,9 @@ export const INSTANCE_STATES = [
   'running',
 ] as const satisfies readonly DisplayedInstanceState[];
 
-/**
- * Returns the instance state to show in the status and the metrics.
- *
- * If the primary node seems to be off, `unknown` is shown as `down`. Repairs still wait for the fencing.
- */
+/** Returns the instance state to show in the status and the metrics. */
 export function toInstanceStateForDisplay(state: InstanceState): DisplayedInstanceState {
-  if (state.kind === 'running' && state.diskFailures !== undefined) return 'io-failing';
-  return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;
+  return state.kind === 'running' && state.diskFailures !== undefined ? 'io-failing' : state.kind;
 }
 
 /** Whether the instance should run, but no node reports it running. False after an interrupted migration. */

@@ -254,16 +254,12 @@ function findMissingAnswer(facts: InstanceStateFacts, owners: readonly Guest[]):
 }
 
 function explainSilentNode(
-  { guests, failedMigration }: InstanceStateFacts,
+  { failedMigration }: InstanceStateFacts,
   node: string,
   answer: Extract<NodeGuestsReport, { kind: 'no-reply' }>,
 ): InstanceState {
   if (answer.servesOtherMaster === true) {
     return { kind: 'unknown', because: `it may run on ${node}, which rejects this master`, rejectedBy: node };
-  }
-
-  if (answer.isOff === true && guests.length === 0 && failedMigration === undefined) {
-    return { kind: 'unknown', because: `its node ${node} is powered off`, isNodeOff: true };
   }
 
   const migration = failedMigration === undefined ? '' : ` after the migration of job ${failedMigration.job}`;

@@ -74,7 +74,7 @@ function isDataUnreachable(instance: RepairInstance, nodes: RepairNodes): boolea
 }
 
 function isInService(node: RepairNode | undefined): boolean {
-  if (node === undefined || node.isOff) return false;
+  if (node === undefined || node.isSilent) return false;
   return node.state !== 'dead' && node.state !== 'unknown' && node.state !== 'offline-running';
 }
 

@@ -88,7 +88,7 @@ export function diagnoseInstance(instance: RepairInstance, given: InstanceNodes)
 
   const isStart = diagnosis.kind === 'broken' && diagnosis.step === 'start';
   if (isStart) return { ...diagnosis, escape: findEscape(instance, nodes) };
-  return findNodeOff(diagnosis, nodes) ?? diagnosis;
+  return findAbsentNode(diagnosis, nodes) ?? diagnosis;
 }
 
 /**
@@ -166,7 +166,7 @@ function findEscape(
     return hasOtherNode ? { kind: 'possible', step } : impossible('its group has no other online node');
   }
 
-  const isSecondaryReady = secondary?.state === 'online' && !secondary.isOff && !secondary.isGoingDown;
+  const isSecondaryReady = secondary?.state === 'online' && !secondary.isSilent && !secondary.isGoingDown;
   if (!isSecondaryReady) return impossible('its secondary node is not online');
 
   // Allow the failover only if nothing suggests that the mirror is behind. Ganeti cannot check that itself
@@ -176,13 +176,13 @@ function findEscape(
 }
 
 /**
- * Blocks a repair step that needs a node which is powered off or shutting down.
+ * Blocks a repair step that needs a node which is silent or shutting down.
  *
  * The step would otherwise fail three times, and the repair would be given up. The instance would then stay
  * down even after that node was fenced.
  * Scenario: `no-instance-is-moved-from-a-drained-node-that-is-off`.
  */
-function findNodeOff(
+function findAbsentNode(
   diagnosis: InstanceDiagnosis,
   { primary, secondary }: InstanceNodes,
 ): InstanceDiagnosis | undefined {
@@ -191,14 +191,18 @@ function findNodeOff(
   const target = diagnosis.step === 'migrate' || diagnosis.step === 'failover' ? secondary : undefined;
   if (target?.isGoingDown) {
     const remedy = advise(`Wait until ${target.name} is back.`);
-    return toBlockedDiagnosis('node-off', `it is not moved, because ${target.name} is shutting down`, remedy);
+    return toBlockedDiagnosis(
+      'node-absent',
+      `it is not moved, because ${target.name} is shutting down`,
+      remedy,
+    );
   }
 
-  const offNode = [primary, target].find((node) => node?.isOff === true);
-  if (offNode === undefined) return undefined;
+  const silent = [primary, target].find((node) => node?.isSilent === true);
+  if (silent === undefined) return undefined;
 
-  const remedy = advise(`Boot ${offNode.name}.`);
-  return toBlockedDiagnosis('node-off', `it is not moved, because ${offNode.name} is powered off`, remedy);
+  const remedy = advise(`Bring ${silent.name} back.`);
+  return toBlockedDiagnosis('node-absent', `it is not moved, because ${silent.name} does not answer`, remedy);
 }
 
 /** Diagnoses an instance by the states of its nodes, assuming that it runs where Ganeti expects it. */

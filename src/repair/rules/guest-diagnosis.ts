@@ -101,13 +101,11 @@ export function refineDiagnosisByGuestState(
 
 function blockUnknownState(
   state: Extract<InstanceState, { kind: 'unknown' }>,
-  { name }: RepairNode,
+  { name, isSilent }: RepairNode,
 ): InstanceDiagnosis {
-  if (state.isNodeOff) {
-    return toBlockedDiagnosis('node-off', state.because, [
-      ...advise(`Boot ${name}.`),
-      ...adviseFenceOrRecover(name),
-    ]);
+  if (isSilent) {
+    const remedy = [...advise(`Bring ${name} back.`), ...adviseFenceOrRecover(name)];
+    return toBlockedDiagnosis('node-silent', state.because, remedy);
   }
 
   const remedy = state.rejectedBy ? advise('Run', `gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED;

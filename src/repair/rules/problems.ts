@@ -35,7 +35,8 @@ export const REASON_CODE_BY_REPAIR_OBSTACLE: Partial<
   migration: Reason.migrationInterrupted,
   'not-observed': Reason.instanceStateUnknown,
   'not-running': Reason.instanceDown,
-  'node-off': Reason.instanceDown,
+  'node-silent': Reason.repairNodeMayBeUp,
+  'node-absent': Reason.instanceDown,
   'old-copy': Reason.otherCopyUnusable,
   'bad-copy': Reason.otherCopyUnusable,
   'mirror-behind': Reason.mirrorBehind,
@@ -168,7 +169,9 @@ function chooseOverdueCode(
 function isCausePublic({ state, diagnosis, subject, hangingStorage }: InstanceRepairPlan): boolean {
   if (subject.failedStart?.status === 'failed' || hangingStorage !== undefined) return false;
   if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
-  return state !== 'failed' && state !== 'unclear' && diagnosis.rule !== 'not-observed';
+
+  const quotesNodeError = diagnosis.rule === 'not-observed' || diagnosis.rule === 'node-silent';
+  return state !== 'failed' && state !== 'unclear' && !quotesNodeError;
 }
 
 /**

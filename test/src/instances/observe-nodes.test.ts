@@ -154,16 +154,13 @@ it("an old proof of fencing holds only if our agent's job was the last change of
   assert.doesNotMatch(cluster.jobQueries.join(), /NODE_SET_PARAMS/);
 });
 
-it('a node without a sign of life seems switched off only if it has left cleanly', async () => {
+it('a node without a sign of life is only silent, even if it has left cleanly', async () => {
   const cluster = await scriptedCluster();
   cluster.sim.command('power-off h3');
   cluster.silence('h3');
-  assert.partialDeepStrictEqual(await askH3(cluster, LEFT), { kind: 'no-reply', isOff: true });
+  assert.deepEqual(await askH3(cluster, LEFT), SILENT);
   assert.deepEqual(await askH3(cluster, 'member online'), SILENT);
   assert.deepEqual(await askH3(cluster, LOST), { kind: 'no-reply', message: 'it has left the cluster' });
-
-  cluster.sim.command('remove-ssconf h1 master_node');
-  assert.deepEqual(await askH3(cluster, LEFT), SILENT);
 });
 
 it('the daemon does not wait for a lost or silent node, unless that node may answer', async () => {

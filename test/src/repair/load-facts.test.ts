@@ -80,7 +80,7 @@ describe('the facts of a healthy cluster', () => {
       ],
     );
     assert.deepEqual(
-      [...nodes.values()].map((node) => [node.state, node.instances, node.isOff, node.noStart]),
+      [...nodes.values()].map((node) => [node.state, node.instances, node.isSilent, node.noStart]),
       [
         ['online', 0, false, undefined],
         ['drained', 1, false, undefined],
@@ -177,7 +177,7 @@ describe('an offline node', () => {
   it('is dead if it was fenced', async () => {
     const loaded = await load(await after(['power-off h3'], { offline }));
     assert.deepEqual(
-      [h3Of(loaded).state, h3Of(loaded).isOff, loaded.facts.permissionContext.fenced],
+      [h3Of(loaded).state, h3Of(loaded).isSilent, loaded.facts.permissionContext.fenced],
       ['dead', false, ['h3']],
     );
   });
@@ -193,7 +193,7 @@ describe('an offline node', () => {
     for (const commands of [['fencing-fails h3', 'cut h3'], ['shutdown h3']]) {
       const loaded = await load(await after(commands, { offline }));
       assert.deepEqual(
-        [h3Of(loaded).state, h3Of(loaded).isOff, loaded.facts.permissionContext.fenced],
+        [h3Of(loaded).state, h3Of(loaded).isSilent, loaded.facts.permissionContext.fenced],
         ['unknown', false, []],
       );
     }
@@ -241,7 +241,7 @@ describe('a node that Ganeti lists as online', () => {
   it('gets no starts and no queries after it was shut down', async () => {
     const loaded = await load(await after(['shutdown h3']));
     assert.deepEqual(
-      [h3Of(loaded).isOff, h3Of(loaded).noStart?.kind, loaded.living],
+      [h3Of(loaded).isSilent, h3Of(loaded).noStart?.kind, loaded.living],
       [true, 'not-member', ['h1', 'h2']],
     );
   });
@@ -252,8 +252,8 @@ describe('a node that Ganeti lists as online', () => {
     assert.deepEqual((await load(cluster)).living, ['h1', 'h2']);
   });
 
-  it('is not off if only its noded is silent', async () => {
-    assert.equal(h3Of(await load(await after(['stop-daemon h3 noded']))).isOff, false);
+  it('is not silent while it is a member, even if its noded is stopped', async () => {
+    assert.equal(h3Of(await load(await after(['stop-daemon h3 noded']))).isSilent, false);
   });
 
   for (const [jobs, state] of [
