@@ -2,6 +2,7 @@
 
 import type { Failure } from '../env/attempt.ts';
 import type { CommandOutcome, Env } from '../env/env.ts';
+import { shell } from '../env/quote.ts';
 import { describeCommandFailure } from '../env/tools.ts';
 import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { type InstanceJob, queryMoveJobs } from '../ganeti/instances.ts';
@@ -84,7 +85,7 @@ export async function balanceCluster(
     const why = wasOnlyWaiting ? undefined : findFailure(outcome);
     if (why) {
       failures.push(
-        `hbal did not balance the node group ${group}: ${why}. Try it by hand: hbal -L -G ${group}`,
+        `hbal did not balance the node group ${group}: ${why}. Try it by hand: ${shell`hbal -L -G ${group}`}`,
       );
     }
   }

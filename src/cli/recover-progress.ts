@@ -2,6 +2,7 @@
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { shell } from '../env/quote.ts';
 import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
@@ -176,12 +177,12 @@ function describeInstanceProgress(
     .map(({ instance }) =>
       formatWithRemedy(
         `${instance} was NOT started`,
-        advise('For the reason, run', `gnt-ha why ${instance}`),
+        advise('For the reason, run', shell`gnt-ha why ${instance}`),
       ),
     );
   const next = lost.nodes.map((node) =>
     formatRemedyForTerminal(
-      advise(`When ${node} works again, run`, `gnt-ha readmit --bring-back ${node}`, master),
+      advise(`When ${node} works again, run`, shell`gnt-ha readmit --bring-back ${node}`, master),
     ),
   );
   return { done: [...started, ...notStarted, ...next], code: notStarted.length === 0 ? 0 : 1 };

@@ -4,6 +4,7 @@ import { Command } from 'commander';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { formatOperatorName } from '../env/process.ts';
+import { shell } from '../env/quote.ts';
 import {
   clearPacemakerFailures,
   queryCibSettingsBlockingHa,
@@ -99,7 +100,7 @@ function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
     kind: pauses.length === 1 && pause.who === formatOperatorName(env) ? 'own-pause' : 'pause',
     text: `pause ${describePauses([pause])}`,
     advice: formatRemedyForTerminal(
-      advise('To end it, so that failed nodes are fenced again, run', `gnt-ha resume ${pause.id}`),
+      advise('To end it, so that failed nodes are fenced again, run', shell`gnt-ha resume ${pause.id}`),
     ),
     end: () => endPause(env, pause.id),
   }));

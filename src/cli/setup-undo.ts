@@ -3,6 +3,7 @@
 import { filterTagsOfSetting } from '../cluster/rules/setting-tags.ts';
 import { type Attempt, DONE } from '../env/attempt.ts';
 import { SETTINGS_DIR } from '../env/paths.ts';
+import { shell } from '../env/quote.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { advise, formatRemedyForTerminal, formatWithRemedy } from '../problems/remedy.ts';
 import { planAgentResourceRemoval, planClusterTeardown } from '../setup/apply.ts';
@@ -70,7 +71,7 @@ function printWhatStays({ facts, io: { print } }: SetupContext): void {
   print("Ganeti's daemons and instances keep running.\n");
 
   for (const tag of filterTagsOfSetting(facts.tags, 'repairs.policy')) {
-    const remedy = advise('To remove it', `gnt-cluster remove-tags ${tag}`);
+    const remedy = advise('To remove it', shell`gnt-cluster remove-tags ${tag}`);
     print(`${formatWithRemedy('The repair policy stays, because harep uses it', remedy)}\n`);
   }
   print(`The settings and passwords in ${SETTINGS_DIR} stay. A purge of the package removes them.\n`);
@@ -80,7 +81,7 @@ function printWhatStays({ facts, io: { print } }: SetupContext): void {
   }
 
   for (const { name } of facts.nodes.filter((node) => node.isInMaintenance)) {
-    const remedy = advise('First run', `gnt-ha readmit ${name}`);
+    const remedy = advise('First run', shell`gnt-ha readmit ${name}`);
     print(`${formatWithRemedy(`${name} is in maintenance, and would stay drained`, remedy)}\n`);
   }
 }

@@ -3,6 +3,7 @@
 import type { NodeStateName } from '../cluster/rules/node-state.ts';
 import { isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { formatCount, formatTruncatedList } from '../env/format.ts';
+import { shell } from '../env/quote.ts';
 import { isOcfAgentJobSource, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
@@ -170,7 +171,7 @@ function describeAbsentInstances({ instances }: ClusterHealth): string | undefin
   const absent = (instances ?? []).filter(({ isAbsent }) => isAbsent).map(({ instance }) => instance);
   if (absent.length === 0) return undefined;
 
-  return `waiting for ${formatTruncatedList(absent)} to run (see: gnt-ha why ${absent[0]})`;
+  return `waiting for ${formatTruncatedList(absent)} to run (see: ${shell`gnt-ha why ${absent[0]}`})`;
 }
 
 function formatFlags({

@@ -3,6 +3,7 @@
 import { REMEDY_BY_FAILOVER_RISK } from '../check/rules/failover.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { formatTime } from '../env/format.ts';
+import { shell } from '../env/quote.ts';
 import { hasUnacceptedFailoverRisk } from '../health/rules/instances.ts';
 import { describeFailoverProtection } from '../health/texts.ts';
 import {
@@ -10,7 +11,7 @@ import {
   isGuestAbsent,
   toInstanceStateForDisplay,
 } from '../instances/rules/health.ts';
-import { formatInstanceStoppedTag } from '../maintenance/rules/tags.ts';
+import { hasInstanceStoppedTag } from '../maintenance/rules/tags.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { fillRemedyPlaceholders } from '../problems/problem.ts';
@@ -48,13 +49,12 @@ export function explainInstance(name: string, facts: WhyCommandFacts): Explanati
 
   const { template, primary, secondary = 'none', adminState, observed } = instance;
   const isForMaintenance =
-    observed.state.kind === 'stopped' &&
-    repairs.nodes.get(primary)?.tags?.includes(formatInstanceStoppedTag(name));
+    observed.state.kind === 'stopped' && hasInstanceStoppedTag(repairs.nodes.get(primary)?.tags, name);
   const state = isForMaintenance
     ? `${name} is stopped for the maintenance of ${primary}`
     : describeInstance(instance);
   const outlook = isForMaintenance
-    ? formatRemedyLines(advise('It starts again when you run', `gnt-ha readmit ${primary}`))
+    ? formatRemedyLines(advise('It starts again when you run', shell`gnt-ha readmit ${primary}`))
     : describeOutlook(instance, instancePlan, facts);
 
   return {
@@ -162,7 +162,7 @@ function describeOutlook(
 ): readonly string[] {
   if (state.kind === 'stopped' || state.kind === 'user-down') {
     return formatRemedyLines(
-      advise('ganeti-ha does not start it. To start it, run', `gnt-instance startup ${name}`),
+      advise('ganeti-ha does not start it. To start it, run', shell`gnt-instance startup ${name}`),
     );
   }
 
@@ -200,7 +200,7 @@ function describeNextFailure(
       ? formatRemedyForTerminal(
           advise(
             'To see whether it would survive a failure of its node, run',
-            `gnt-ha check --fail ${primary}`,
+            shell`gnt-ha check --fail ${primary}`,
           ),
         )
       : `If its node fails: ${describeFailoverProtection(protection)}`;
@@ -236,7 +236,7 @@ function explainWithoutMaster(
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
     ? formatRemedyForTerminal(advise('Run', 'gnt-cluster master-ping'))
-    : formatRemedyForTerminal(advise('Run', `gnt-ha why ${name}`, masterNode));
+    : formatRemedyForTerminal(advise('Run', shell`gnt-ha why ${name}`, masterNode));
 
   return {
     name,

@@ -5,6 +5,7 @@ import type { NodeStateName } from '../cluster/rules/node-state.ts';
 import type { GanetiSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import { describeVotesForOtherMaster } from '../cluster/rules/votes.ts';
 import { formatTable, formatTime, formatTruncatedList } from '../env/format.ts';
+import { shell } from '../env/quote.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { predictMasterRoleStart } from '../health/inspect.ts';
 import { isInstanceUnavailable } from '../health/rules/instances.ts';
@@ -76,7 +77,7 @@ function describeIncidentsAndInstances(
     notes.push(
       formatWithRemedy(
         `Not seen running there: ${formatTruncatedList(notRunning)}`,
-        advise('See', `gnt-ha why ${notRunning[0]}`),
+        advise('See', shell`gnt-ha why ${notRunning[0]}`),
       ),
     );
   }

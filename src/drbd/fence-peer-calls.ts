@@ -4,6 +4,7 @@
 import type { Env } from '../env/env.ts';
 import { formatTruncatedList } from '../env/format.ts';
 import { DRBD_FENCE_PEER_CALLS_DIR } from '../env/paths.ts';
+import { shell } from '../env/quote.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
@@ -125,7 +126,7 @@ function adviseOnSuspension(env: Env, devices: readonly SuspendedDevice[], remed
   if (devices.some(({ isOutdated }) => isOutdated)) {
     return advise(
       'Do not resume it on this old copy. To fail it over, move the other guests away, and run',
-      `gnt-ha fence ${env.host.nodename}`,
+      shell`gnt-ha fence ${env.host.nodename}`,
     );
   }
 
@@ -133,7 +134,7 @@ function adviseOnSuspension(env: Env, devices: readonly SuspendedDevice[], remed
     ...remedy,
     ...advise(
       'As a last resort, with writes that a failover may lose',
-      devices.map(({ minor }) => `drbdsetup resume-io ${minor}`).join('; '),
+      devices.map(({ minor }) => shell`drbdsetup resume-io ${minor}`).join('; '),
     ),
   ];
 }

@@ -24,7 +24,8 @@ export function normalizeNodeNameCase(listed: readonly string[], name: string): 
  * 3.0.2).
  */
 export function resolveName(typed: string, names: readonly string[]): string | undefined {
-  const exact = names.find((name) => isSameNode(name, typed));
+  // A rename can make two instances whose names differ only in case.
+  const exact = names.includes(typed) ? typed : names.find((name) => isSameNode(name, typed));
   if (exact !== undefined) return exact;
 
   const [only, ...more] = names.filter((name) => isSameNode(name.split('.')[0] ?? '', typed));

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 import { readFileOrEmpty } from '../env/process.ts';
+import { joinFileName } from '../env/quote.ts';
 import { DISK_REQUEST_COUNT_SCHEMA, type DiskRequestCount, parseBlockStats } from './block-stats.ts';
 import { parseAs, parseJson } from './json.ts';
 
@@ -47,11 +48,14 @@ const RETURNS = v.tuple([
   v.object({ status: WORD }),
 ]);
 
+/** The size limit for a pid file, into which a compromised QEMU can write anything. */
+const MAX_PID_FILE_BYTES = 32;
+
 /**
  * Returns the PID in an instance's pid file, or undefined without a valid one. The process may have ended.
  */
 export function readQemuPid(env: Env, name: string): number | undefined {
-  const pid = Number(readFileOrEmpty(env, `${KVM_DIR}/pid/${name}`));
+  const pid = Number(env.files.read(joinFileName(`${KVM_DIR}/pid`, name), MAX_PID_FILE_BYTES).value);
   return Number.isSafeInteger(pid) && pid > 0 ? pid : undefined;
 }
 
@@ -102,7 +106,7 @@ async function queryQemu(
     ...(pid !== undefined && { pid }),
     ...(migration !== undefined && { migration }),
     ...(transferMs !== undefined && { transferMs }),
-    hasRuntime: env.files.stat(`${KVM_DIR}/conf/${name}.runtime`).kind === 'file',
+    hasRuntime: env.files.stat(joinFileName(`${KVM_DIR}/conf`, `${name}.runtime`)).kind === 'file',
   };
   return { state, furtherReturns: returns.slice(parsed.output.length) };
 }
@@ -120,7 +124,8 @@ export async function runQmpCommands(
   commands: readonly string[],
 ): Promise<readonly unknown[]> {
   const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
-  const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
+  const socket = joinFileName(`${KVM_DIR}/ctrl`, `${name}.qmp`);
+  const connected = await env.net.connectUnix(socket, QMP_TIMEOUT_MS);
   if (connected.kind === 'failed') return [];
 
   const all = ['qmp_capabilities', ...commands];

@@ -46,7 +46,7 @@ function listChildren(env: Env, pid: number): readonly number[] {
 function readHook(env: Env, pid: number, ageMs: number): RunningHook | undefined {
   const variables = readFileOrEmpty(env, `/proc/${pid}/environ`).split('\0');
   const readVariable = (key: string): string | undefined =>
-    variables.find((line) => line.startsWith(`GANETI_${key}=`))?.split('=')[1];
+    variables.find((line) => line.startsWith(`GANETI_${key}=`))?.slice(`GANETI_${key}=`.length);
 
   const opId = readVariable('OP_CODE');
   const target = readVariable('OP_TARGET');

@@ -1,6 +1,7 @@
 // The wording of the cluster's health, shared by the commands, the status page and the notifications.
 
 import { formatTruncatedList } from '../env/format.ts';
+import { shell } from '../env/quote.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, getRemedy, type Problem } from '../problems/problem.ts';
@@ -35,7 +36,7 @@ export function listHealthProblemsForDisplay(health: ClusterHealth): readonly Pr
   if (instances.length === 0 || problems.some(createReasonCodeFilter('critical'))) return problems;
 
   const text = `${formatTruncatedList(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
-  const remedy = advise('Wait for the recovery. For its progress, run', `gnt-ha why ${instances[0]}`);
+  const remedy = advise('Wait for the recovery. For its progress, run', shell`gnt-ha why ${instances[0]}`);
 
   return [...problems, { code: Reason.instanceDown, instances, text, remedy, isPublic: true }];
 }

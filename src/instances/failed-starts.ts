@@ -2,6 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { listPids, readFileOrEmpty } from '../env/process.ts';
+import { joinFileName } from '../env/quote.ts';
 import type { GuestsHookAnswer } from '../ganeti/guests-hook.ts';
 import { quoteLog } from '../ganeti/start-errors.ts';
 
@@ -17,7 +18,7 @@ export function readQemuLogs(
   instances: readonly string[],
 ): GuestsHookAnswer<'read-qemu-logs'> {
   const logs = instances.flatMap((instance) => {
-    const path = `/var/log/ganeti/kvm/${instance}.log`;
+    const path = joinFileName('/var/log/ganeti/kvm', `${instance}.log`);
     const stat = files.lstat(path);
     if (stat.kind !== 'file') return [];
 

@@ -12,6 +12,7 @@ import {
   MASTER_STARTING_MARKER_FILE,
 } from '../env/paths.ts';
 import { readFileOrEmpty, readUptimeMs } from '../env/process.ts';
+import { encodeName } from '../env/quote.ts';
 import type { InstanceStateInHook } from '../ganeti/job-preconditions.ts';
 import { findOpcodeOfCurrentHook, type JobProcessEnv } from '../ganeti/jobs.ts';
 import { readSsconfLinesOrEmpty } from '../ganeti/ssconf.ts';
@@ -28,7 +29,7 @@ export function readInstanceHookFacts(
   name: string,
 ): InstanceHookFacts {
   const instance = readInstanceFromHookVars(env);
-  const migrated = env.files.read(`${LAST_MIGRATION_TIMES_DIR}/${name}`).value;
+  const migrated = env.files.read(`${LAST_MIGRATION_TIMES_DIR}/${encodeName(name)}`).value;
 
   // If the uptime is unknown, use infinity, so that the daemon's stored assessment of the instance is treated
   // as expired.
@@ -88,7 +89,7 @@ function readAssessment(files: Files, name: string, primary: string): CachedInst
 
   return {
     beganSeconds: Number(beganSeconds),
-    isInDoubt: lines.includes(`doubt ${name}`),
+    isInDoubt: lines.includes(`doubt ${encodeName(name)}`),
     isPrimaryDead: lines.includes(`dead ${primary}`),
   };
 }

@@ -1,6 +1,7 @@
 // The part of `gnt-ha readmit` that closes the incidents of a node.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { shell } from '../env/quote.ts';
 import { type Opcode, removeTags } from '../ganeti/opcodes.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { queryNodeFaults } from '../incidents/ask-nodes.ts';
@@ -53,7 +54,7 @@ export async function closeNodeIncidents(
   if (options.retry) {
     io.print('A fault that it still reports is handled again.\n');
   } else if (ending.wasEvacuated && !options.bringBack) {
-    const remedy = advise('To return its instances', `gnt-ha readmit --bring-back ${node}`);
+    const remedy = advise('To return its instances', shell`gnt-ha readmit --bring-back ${node}`);
     io.print(`${formatRemedyForTerminal(remedy)}\n`);
   }
   return DONE;

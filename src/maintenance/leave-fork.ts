@@ -4,6 +4,7 @@
 import { isMasterMissingFromCandidates } from '../cluster/rules/config-forks.ts';
 import { readOwnNodeInfo } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { shell } from '../env/quote.ts';
 import { askCandidateCertificates } from '../ganeti/confd.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { followPacemakersMaster } from '../master/follow.ts';
@@ -68,7 +69,7 @@ export async function discardForkedConfiguration({
   if (givenUp.value !== undefined) {
     io.print(`The configuration of ${node} is saved as ${givenUp.value}.\n`);
   }
-  const remedy = advise('To finish, run', `gnt-ha readmit ${node}`, master);
+  const remedy = advise('To finish, run', shell`gnt-ha readmit ${node}`, master);
   io.print(`${formatWithRemedy(`${node} now accepts the master`, remedy)}\n`);
   return DONE;
 }

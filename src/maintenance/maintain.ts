@@ -1,6 +1,7 @@
 // The loop that begins or ends the maintenance of one node: observes, takes the next step, and prints it.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { shell } from '../env/quote.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { askHailForTargetNodes } from '../placement/observe.ts';
 import { formatProblem } from '../problems/problem.ts';
@@ -218,7 +219,7 @@ function describeLeft({ node, wanted, isShutdown }: MaintenanceRequest, names: s
     ? `${node} is not empty. These instances stop with it: ${names}.`
     : formatWithRemedy(
         `${node} is not empty. These instances stop if you switch it off: ${names}. To retry a failed migration, run the same command`,
-        advise('To move or stop them with downtime', `gnt-ha maintenance --failover ${node}`),
+        advise('To move or stop them with downtime', shell`gnt-ha maintenance --failover ${node}`),
       );
 }
 
@@ -232,7 +233,7 @@ function describeSuccess(
     if (continuesByItself) return `${name} is empty.`;
     return formatWithRemedy(
       `${name} is empty. You may switch it off: run "poweroff" or "reboot" there`,
-      advise('Afterwards', `gnt-ha readmit ${name}`),
+      advise('Afterwards', shell`gnt-ha readmit ${name}`),
     );
   }
 
@@ -243,7 +244,7 @@ function describeSuccess(
 
   return formatWithRemedy(
     `The maintenance of ${name} has ended. It stays ${restrictions.join(' and ')} for another reason`,
-    advise('See', `gnt-ha why ${name}`),
+    advise('See', shell`gnt-ha why ${name}`),
   );
 }
 

@@ -7,6 +7,7 @@ import { observePermissionContext } from '../cluster/permission-context.ts';
 import type { RejoinedNodeHealthReport } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import { formatTruncatedList } from '../env/format.ts';
+import { quoteWord, shell } from '../env/quote.ts';
 import { queryJobs, UNFINISHED_JOBS_SELECTOR } from '../ganeti/job.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
@@ -92,7 +93,7 @@ export async function setNodeOnline(session: NodeMaintenanceSession): Promise<At
   reportStayedInstances(session, checked.check);
 
   if (checked.entry.tags.includes(WAS_DRAINED_TAG)) {
-    const undrain = advise('To undo that afterwards', `gnt-node modify --drained=no ${node}`);
+    const undrain = advise('To undo that afterwards', shell`gnt-node modify --drained=no ${node}`);
     io.print(`${formatWithRemedy(`${node} was drained by hand, and returns drained`, undrain)}\n`);
   }
 
@@ -141,14 +142,14 @@ async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeMaintenanceS
   if (search.value.length === 0) return;
 
   const instances = search.value.map(({ instance }) => instance).join(', ');
-  const volumes = search.value.flatMap((entry) => entry.volumes).join(' ');
+  const volumes = search.value.flatMap((entry) => entry.volumes).map(quoteWord);
   const text = `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances.`;
   const remedy = [
     ...advise(
       'To remove those whose data has two other copies',
-      `gnt-ha readmit --remove-old-volumes ${node}`,
+      shell`gnt-ha readmit --remove-old-volumes ${node}`,
     ),
-    ...advise('If you need none of this old data, run', `ssh ${node} lvremove -f ${volumes}`),
+    ...advise('If you need none of this old data, run', shell`ssh ${node} lvremove -f ${volumes}`),
   ];
   io.warn(`${formatWithRemedy(text, remedy)}\n`);
 }
@@ -203,14 +204,14 @@ async function submitAndWait(
   invalidateNodePassCache(env);
 
   const ended = results.get(job);
-  const see = advise('See', `gnt-job info ${job}`);
+  const see = advise('See', shell`gnt-job info ${job}`);
   if (ended === undefined) {
     return failure(
       formatWithRemedy(`The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs`, see),
     );
   }
   if (ended.kind === 'failed') {
-    const readd = advise('If only the certificates do not match', `gnt-node add --readd ${node}`);
+    const readd = advise('If only the certificates do not match', shell`gnt-node add --readd ${node}`);
     return failure(formatWithRemedy(`The job failed: ${ended.message}`, [...see, ...readd]));
   }
 

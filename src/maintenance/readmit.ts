@@ -5,6 +5,7 @@ import { askIfNodesAreUp } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { isFencingOn } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
+import { shell } from '../env/quote.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { isSilentSinceFencing } from '../nodes/rules/power-on.ts';
@@ -169,12 +170,14 @@ async function confirmInService(call: LuxiCall, session: NodeMaintenanceSession)
   const { name, problem, drained, standby } = (await collectMaintenanceFacts(call, session)).node;
   const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}`);
 
-  if (problem !== undefined) return refuse(formatWithRemedy(problem, advise('See', `gnt-ha why ${name}`)));
+  if (problem !== undefined) {
+    return refuse(formatWithRemedy(problem, advise('See', shell`gnt-ha why ${name}`)));
+  }
   if (drained) {
     return refuse(
       formatWithRemedy(
         `${name} was drained by hand`,
-        advise('To undo that', `gnt-node modify --drained=no ${name}`),
+        advise('To undo that', shell`gnt-node modify --drained=no ${name}`),
       ),
     );
   }

@@ -19,6 +19,7 @@ import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
 import { formatOperatorName } from '../env/process.ts';
+import { shell } from '../env/quote.ts';
 import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
@@ -159,7 +160,7 @@ function adviseOnBadCopy(badCopy: UnusableDrbdCopy, instance: string, deadNode: 
     : `If ${deadNode} has been off since then, nothing is missing`;
   return formatWithRemedy(
     risk,
-    advise('To start it afterwards, run', `gnt-ha repair --accept-old-copy ${instance}`, RUN_ON_MASTER),
+    advise('To start it afterwards, run', shell`gnt-ha repair --accept-old-copy ${instance}`, RUN_ON_MASTER),
   );
 }
 
@@ -283,7 +284,7 @@ export async function exemptNodesFromMarkOfflineLimit(
     const next =
       state === 'fenced'
         ? formatRemedyForTerminal(advise('See', 'gnt-ha status'))
-        : formatWithRemedy('It is not fenced', advise('If it is off', `gnt-ha recover ${node}`));
+        : formatWithRemedy('It is not fenced', advise('If it is off', shell`gnt-ha recover ${node}`));
     const exempt = `${isDryRun ? 'would be' : 'is'} exempt from the offline limit`;
     io.print(`${node} ${exempt} for ${OFFLINE_LIMIT_LIFT_DURATION_MS / 60_000} minutes. ${next}\n`);
   }

@@ -3,6 +3,7 @@
 
 import type { Env } from '../env/env.ts';
 import { formatTimeOfDay } from '../env/format.ts';
+import { shell } from '../env/quote.ts';
 import type { FinishedJobOutcome } from '../ganeti/job-wait.ts';
 import {
   isOcfAgentJobSource,
@@ -48,7 +49,7 @@ export function describeBlockingJobFilter(
     node,
     job,
     text,
-    remedy: advise('To delete it', `gnt-filter delete ${uuid}`),
+    remedy: advise('To delete it', shell`gnt-filter delete ${uuid}`),
   };
 }
 
@@ -179,8 +180,8 @@ async function cancelOutdatedJob(
 
   const remedy =
     what === 'offline'
-      ? advise('If it is offline and healthy, run', `gnt-ha readmit ${node}`)
-      : advise('It may still lose power. See', `gnt-job info ${job}`);
+      ? advise('If it is offline and healthy, run', shell`gnt-ha readmit ${node}`)
+      : advise('It may still lose power. See', shell`gnt-job info ${job}`);
   report(
     `${node} is a member again, but its ${what} job ${job} could not be cancelled (${message}).`,
     remedy,

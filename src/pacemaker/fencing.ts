@@ -2,6 +2,7 @@
 
 import type { Result, UnknownResult } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { shell } from '../env/quote.ts';
 import { runTool } from '../env/tools.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
 import { CRM_MON_COMMAND, type FenceDeviceState, listFenceDeviceStates } from './cib.ts';
@@ -103,5 +104,5 @@ export function findLastFencing(fencings: readonly FenceEvent[]): FenceEvent | u
  * power before `gnt-ha recover`, because declaring a running node off lets its instances run twice.
  */
 export function adviseFencingByHand(name: string): Remedy {
-  return advise('Fix its fence device. Or cut its power, and only then run', `gnt-ha recover ${name}`);
+  return advise('Fix its fence device. Or cut its power, and only then run', shell`gnt-ha recover ${name}`);
 }

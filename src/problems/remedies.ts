@@ -1,5 +1,6 @@
 // What to do about each reason code, unless the problem has a more specific remedy.
 
+import { shell } from '../env/quote.ts';
 import type { ReasonCode } from './codes.ts';
 import { advise, type Remedy, RUN_ON_MASTER } from './remedy.ts';
 
@@ -135,5 +136,5 @@ export function adviseReturnOfNode(
   host?: string,
 ): Remedy {
   const text = canBeSwitchedOn ? `To switch ${name} on, run` : `Boot ${name}, then run`;
-  return advise(text, `gnt-ha readmit --bring-back ${name}`, host);
+  return advise(text, shell`gnt-ha readmit --bring-back ${name}`, host);
 }

@@ -7,7 +7,7 @@ export interface RemedyStep {
    * colon.
    */
   readonly text: string;
-  /** A shell command. Words in capitals, such as `NODE`, are placeholders. */
+  /** A shell command. Insert values with `shell`. Words in capitals, such as `NODE`, are placeholders. */
   readonly command?: string | undefined;
   /** Where to run the command: the name of a node, or a description such as `the master`. */
   readonly host?: string | undefined;

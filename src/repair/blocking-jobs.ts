@@ -1,6 +1,7 @@
 // The task of the maintenance daemon that ends or postpones the jobs which block a recovery of guests.
 
 import type { Env } from '../env/env.ts';
+import { shell } from '../env/quote.ts';
 import { findProgramThatSubmittedOpcode, queryJobs, UNFINISHED_JOBS_SELECTOR } from '../ganeti/job.ts';
 import { findJobProcess, isOcfAgentJobSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
@@ -379,7 +380,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
         topic: instance,
         job: id,
         text: `${instance}: ${text}`,
-        remedy: advise('To repeat it', `gnt-backup export -n NODE ${instance}`),
+        remedy: advise('To repeat it', shell`gnt-backup export -n NODE ${instance}`),
       });
     }
   }

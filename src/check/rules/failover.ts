@@ -4,6 +4,7 @@ import { readShutdownMigrationTimeoutMs } from '../../cluster/rules/pass-setting
 import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import { hasUnacceptedFailoverRisk } from '../../health/rules/instances.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
@@ -137,7 +138,7 @@ const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 export const REMEDY_BY_FAILOVER_RISK: Readonly<Record<FailoverRisk, Remedy>> = {
   'local-disks': advise(
     'Use DRBD or shared storage. To accept the risk',
-    `gnt-instance add-tags INSTANCE ${UNPROTECTED_INSTANCE_TAG}`,
+    shell`gnt-instance add-tags INSTANCE ${UNPROTECTED_INSTANCE_TAG}`,
   ),
   'undeclared-storage': [
     ...advise('If all nodes reach the same volumes', 'gnt-ha setup --set repairs.storage+=PROVIDER:shared'),

@@ -3,6 +3,7 @@
 import { findNode } from '../../cluster/rules/node.ts';
 import { tryOrUndefined } from '../../env/attempt.ts';
 import { formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import {
   type ConfiguredDevice,
   type FencingLevel,
@@ -274,7 +275,7 @@ function assessTrials(
   if (trials.length === 0) {
     return unknown(
       `no other node has tested ${id}`,
-      silenceRemedy ?? advise('Test it', `gnt-ha rehearse ${name}`),
+      silenceRemedy ?? advise('Test it', shell`gnt-ha rehearse ${name}`),
     );
   }
 

@@ -3,6 +3,7 @@
 import { RUN_GNT_HA_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTimeToMinute, formatTruncatedList } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
+import { shell } from '../../env/quote.ts';
 import { canDelayFencing } from '../../fencing/devices.ts';
 import { findSecretInProcessArguments, findSecretStoredInCib } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
@@ -292,5 +293,8 @@ function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Findi
   const text = `the last fencing of ${target} failed, ${describeTime(completedMs)}${detail}`;
   return isAwaited(failed)
     ? critical(`${text}; that node cannot be recovered until it is fenced`, adviseFencingByHand(target))
-    : warning(text, advise('Repair its fence device. Then test the device', `gnt-ha rehearse ${target}`));
+    : warning(
+        text,
+        advise('Repair its fence device. Then test the device', shell`gnt-ha rehearse ${target}`),
+      );
 }

@@ -1,6 +1,7 @@
 // The findings of `gnt-ha check`, and how several are joined into one.
 
 import { formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import type { HealthLevel } from '../../health/rules/health.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { RUN_SETUP_ADVICE } from './advice.ts';
@@ -97,7 +98,7 @@ export function warningUnlessAccepted(
   const tag = ACCEPTED_WARNING_TAG_PREFIX + weakness;
   return snapshot.ssconf.clusterTags.includes(tag)
     ? ok(`${text} (accepted)`)
-    : warning(text, [...remedy, ...advise('To accept it', `gnt-ha setup --set accept+=${weakness}`)]);
+    : warning(text, [...remedy, ...advise('To accept it', shell`gnt-ha setup --set accept+=${weakness}`)]);
 }
 
 export function critical(text: string, remedy: Remedy): Finding {

@@ -3,6 +3,7 @@
 import { findSettingsDrift } from '../../cluster/rules/setting-tags.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { NOTIFICATION_SCRIPTS_DIR } from '../../env/paths.ts';
+import { shell } from '../../env/quote.ts';
 import { RESTORE_HOOKS_REMEDY } from '../../ganeti/hooks.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import { Reason } from '../../problems/codes.ts';
@@ -91,7 +92,7 @@ function assessQueue(facts: CheckFactsOnMaster): Finding {
 }
 
 function assessFilter({ uuid, action, isCertain }: RecoveryBlockingJobFilter): Finding {
-  const remedy = advise('See', `gnt-filter info ${uuid}`);
+  const remedy = advise('See', shell`gnt-filter info ${uuid}`);
   if (!isCertain) {
     return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
   }

@@ -9,6 +9,7 @@ import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.
 import { describeSuccessorObstacles, findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { explainSilentConfd, listOtherOnlineCandidates } from '../../cluster/rules/votes.ts';
 import { formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import {
   findUnmetRequirement,
   type NodeRequirements,
@@ -176,7 +177,7 @@ function predictFencing(
   if (target?.online !== true || target.pending || state !== 'member') {
     const toFinding = listNodesUnderMaintenance(snapshot).includes(node) ? warning : critical;
     const text = `Pacemaker does not run on ${node}, so it would not notice a failure there`;
-    return unfenced(toFinding(text, advise('See', `gnt-ha why ${node}`)));
+    return unfenced(toFinding(text, advise('See', shell`gnt-ha why ${node}`)));
   }
 
   // Observe mode never fences, so an unfenced node is not a problem. Assume that an administrator runs

@@ -1,5 +1,6 @@
 // Decides whether other nodes could take over an instance's disks from a dead node, which leaves its locks.
 
+import { shell } from '../../env/quote.ts';
 import type { UnmetRequirementsReport } from '../../ganeti/node-requirements.ts';
 import type { SharedDisk } from '../../ganeti/shared-disks.ts';
 import type { CephPoolReport, Mount, StorageProbeFailure } from '../../ganeti/storage-probe.ts';
@@ -117,7 +118,7 @@ function assessFile(path: string, source: NodeStorage, target: NodeStorage): Tak
   if (to === undefined) return describeUnansweredPath(target, path);
 
   if (to.options.includes('ro')) {
-    const remedy = advise('Run', `mount -o remount,rw ${toShellWord(to.point, 'FOLDER')}`, target.node);
+    const remedy = advise('Run', shell`mount -o remount,rw ${to.point}`, target.node);
     return noTakeover(`${target.node} mounts ${to.point} read-only`, remedy);
   }
 
@@ -274,15 +275,17 @@ function describeCephError(
   if (step === 'connect') {
     const name = toShellWord(user, 'KEY');
     const advice = `Check ceph.conf and /etc/ceph/ceph.${name}.keyring on ${node}. To print the right keyring, run with a key that may administer Ceph`;
-    return noTakeover(`${node} cannot connect to Ceph: ${message}`, advise(advice, `ceph auth get ${name}`));
+    return noTakeover(
+      `${node} cannot connect to Ceph: ${message}`,
+      advise(advice, shell`ceph auth get ${name}`),
+    );
   }
 
   const remedy = advise('Compare the disk parameter rbd:pool with the output of', 'ceph osd pool ls');
   return noTakeover(`${node} cannot use the Ceph pool ${pool}: ${message}`, remedy);
 }
 
-/** Returns a name or path for use in a command, or the placeholder if a shell or sed would interpret it. */
-function toShellWord(word: string, placeholder: 'FOLDER' | 'KEY' | 'POOL'): string {
-  const safe = placeholder === 'FOLDER' ? /^[\w./-]+$/ : /^\w[\w.-]*$/;
-  return safe.test(word) ? word : placeholder;
+/** Returns a name for use inside a script of sed, or the placeholder if sed or a shell would interpret it. */
+function toShellWord(word: string, placeholder: 'KEY' | 'POOL'): string {
+  return /^\w[\w.-]*$/.test(word) ? word : placeholder;
 }

@@ -1,6 +1,7 @@
 // Detects a fork of Ganeti's configuration: two nodes have been master in turn, and the later one lacked the
 // changes of the earlier one, so their copies have diverged.
 
+import { shell } from '../../env/quote.ts';
 import type { ConfdNodeRoleAnswer } from '../../ganeti/confd.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../../pacemaker/attributes.ts';
@@ -173,7 +174,7 @@ export function describeConfigFork(node: string, master: string): Problem {
     text: `Ganeti's configuration has forked: the copy on ${node} conflicts with that of the master ${master}, and may have changes that the master lacks.`,
     remedy: [
       ...advise('To compare the copies, see', 'gnt-ha why GNH109'),
-      ...advise("To keep the master's copy, run", `gnt-ha readmit ${node}`, node),
+      ...advise("To keep the master's copy, run", shell`gnt-ha readmit ${node}`, node),
     ],
   };
 }
@@ -190,8 +191,12 @@ function describeUndecidedFork({ node, lead }: ConfigNamingOtherMaster, ssconf: 
 
   const goal = 'To keep the one with more changes';
   const switchOff = isObserveOnly(ssconf.clusterTags)
-    ? advise(`${goal}, power off ${dropped}, then run`, `gnt-ha recover ${dropped} && gnt-ha resume`, kept)
-    : advise(`${goal}, run`, `gnt-ha fence ${dropped} && gnt-ha resume`, kept);
+    ? advise(
+        `${goal}, power off ${dropped}, then run`,
+        shell`gnt-ha recover ${dropped} && gnt-ha resume`,
+        kept,
+      )
+    : advise(`${goal}, run`, shell`gnt-ha fence ${dropped} && gnt-ha resume`, kept);
 
   return {
     code: Reason.masterDisputed,

@@ -1,6 +1,7 @@
 // Decides whether a node is "dead", which throughout ganeti-ha means that its guests have certainly stopped.
 // The node states `fenced`, `lost` and `left` are only inputs to that decision.
 
+import { shell } from '../../env/quote.ts';
 import type { BootIdAndGuestsAnswer } from '../../ganeti/noded.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { hasNodeStateReason, type ObservedNodeState } from './node-state.ts';
@@ -80,7 +81,7 @@ export function hasStaleFencingProof(state: ObservedNodeState | undefined): bool
 /** Returns the commands with which an administrator can establish that the named node is off. */
 export function adviseFenceOrRecover(name: string): Remedy {
   return [
-    ...advise('To cut its power', `gnt-ha fence ${name}`),
-    ...advise('Only if its power is off already', `gnt-ha recover ${name}`),
+    ...advise('To cut its power', shell`gnt-ha fence ${name}`),
+    ...advise('Only if its power is off already', shell`gnt-ha recover ${name}`),
   ];
 }

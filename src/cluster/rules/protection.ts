@@ -1,6 +1,7 @@
 // Reports choices of an administrator that reduce high availability until they are undone, such as a node in
 // maintenance, or disabled repairs or fencing.
 
+import { shell } from '../../env/quote.ts';
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly, OBSERVE_ONLY_TAG } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
@@ -54,7 +55,7 @@ function describeOpenRehearsal(node: string): Problem {
     code: Reason.nodeInMaintenance,
     node,
     text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired.`,
-    remedy: advise('If gnt-ha rehearse no longer runs, bring the node back', `gnt-ha readmit ${node}`),
+    remedy: advise('If gnt-ha rehearse no longer runs, bring the node back', shell`gnt-ha readmit ${node}`),
   };
 }
 
@@ -65,7 +66,7 @@ function describeNodeInMaintenance(node: string, tags: readonly string[]): Probl
 
   const remedy = advise(
     'Its shutdown began the maintenance, which ends after its boot. If it does not, run',
-    `gnt-ha readmit ${node}`,
+    shell`gnt-ha readmit ${node}`,
   );
   return { ...problem, cause: 'shutdown', remedy };
 }

@@ -1,5 +1,6 @@
 // Finds the nodes that could take the master role, and why the others cannot.
 
+import { shell } from '../../env/quote.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ResourceAgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
@@ -184,6 +185,6 @@ function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined):
   // Adding a master candidate needs a running master. If the master is dead, it must be brought back, because
   // non-candidates have no copy of Ganeti's configuration.
   return deadMaster === undefined
-    ? advise('Add a candidate, which also ends a drain', `gnt-node modify -C yes ${nonCandidate.node}`)
+    ? advise('Add a candidate, which also ends a drain', shell`gnt-node modify -C yes ${nonCandidate.node}`)
     : advise(`Only ${deadMaster} has Ganeti's configuration: bring it back`);
 }

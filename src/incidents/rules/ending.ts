@@ -1,6 +1,7 @@
 // Decides what changes when an administrator ends the incidents of a node.
 
 import { type Failure, failure } from '../../env/attempt.ts';
+import { shell } from '../../env/quote.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import {
@@ -42,7 +43,7 @@ export function planIncidentRetry({ name, tags, offline }: Node): IncidentClosur
     return failure(
       formatWithRemedy(
         `The reaction to the fault of ${name} still runs`,
-        advise('To stop it', `gnt-ha incidents cancel ${open.uuid.slice(0, 8)}`),
+        advise('To stop it', shell`gnt-ha incidents cancel ${open.uuid.slice(0, 8)}`),
       ),
     );
   }
@@ -80,8 +81,8 @@ export function planIncidentClosure(
   );
   const fault = answer.reports.find((report) => !ignored.some(({ uuid }) => uuid === report.uuid));
   if (fault !== undefined) {
-    const retry = offline ? [] : advise('To react to it again', `gnt-ha readmit --retry ${name}`);
-    const ignore = advise('To ignore it', `gnt-ha incidents cancel ${fault.uuid.slice(0, 8)}`);
+    const retry = offline ? [] : advise('To react to it again', shell`gnt-ha readmit --retry ${name}`);
+    const ignore = advise('To ignore it', shell`gnt-ha incidents cancel ${fault.uuid.slice(0, 8)}`);
     const text = `${name} still reports a fault (${describeFault(fault)}). Repair it first.`;
     return failure(formatWithRemedy(text, [...retry, ...ignore]));
   }

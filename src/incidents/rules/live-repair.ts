@@ -1,6 +1,7 @@
 // Decides when a node's repair command may start: on one node at a time, and only once the previously
 // repaired node is healthy.
 
+import { shell } from '../../env/quote.ts';
 import { Reason } from '../../problems/codes.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { RepairNode } from '../../repair/facts.ts';
@@ -71,7 +72,7 @@ function checkEarlierRepair(
     kind: 'blocked',
     text: `${name} reports a fault, but its repair command waits: ${why}`,
     code: Reason.nodeFault,
-    remedy: advise(`Fix ${other.name}, then run`, `gnt-ha readmit ${other.name}`),
+    remedy: advise(`Fix ${other.name}, then run`, shell`gnt-ha readmit ${other.name}`),
   });
   if (!isUp) return blocked(`${other.name} is not in service since its own repair`);
   if (reports === undefined) return { kind: 'wait', text: `${other.name} has not answered yet` };

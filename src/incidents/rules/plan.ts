@@ -1,6 +1,7 @@
 // Decides the next step for each node that reports a fault.
 
 import { formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -212,7 +213,7 @@ function findWait({ node, snapshot, noted, tags }: NodeCase): FaultHandlingBlock
   const hasOpenFault = noted.length > 0 || tags.some(({ status }) => status === 'pending');
   if (refusal?.kind === 'repairs-off' && hasOpenFault) {
     const text = `${name} reports a fault, and nothing is done about it: ${refusal.text}`;
-    const remedy = advise('Fix the fault. To empty the node first, run', `gnt-ha maintenance ${name}`);
+    const remedy = advise('Fix the fault. To empty the node first, run', shell`gnt-ha maintenance ${name}`);
     return { kind: 'blocked', code: Reason.nodeFault, text, remedy };
   }
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
@@ -223,11 +224,11 @@ function findWait({ node, snapshot, noted, tags }: NodeCase): FaultHandlingBlock
 
 function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): string {
   if (tag.status === 'canceled') {
-    return `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha readmit --retry ${node}`;
+    return `the fault is ignored as long as ${node} reports it. To react to it again: ${shell`gnt-ha readmit --retry ${node}`}`;
   }
 
-  const why = tag.status === 'failed' ? advise('To see why', `gnt-ha report --log ${node}`) : [];
-  const remedy = [...why, ...advise(`When ${node} is healthy, run`, `gnt-ha readmit ${node}`)];
+  const why = tag.status === 'failed' ? advise('To see why', shell`gnt-ha report --log ${node}`) : [];
+  const remedy = [...why, ...advise(`When ${node} is healthy, run`, shell`gnt-ha readmit ${node}`)];
   return `${describeIncidentProgress(tag)}. ${formatRemedy(remedy)}`;
 }
 

@@ -1,6 +1,7 @@
 // Decides whether an opcode would run a guest twice, resume stale memory, or use an outdated DRBD copy.
 
 import { excludeNodes } from '../../cluster/rules/votes.ts';
+import { shell } from '../../env/quote.ts';
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -177,10 +178,10 @@ function findCopyDanger(facts: GuestOperationFacts): GuestOperationRisk | undefi
 
   const update = advise(
     'To update that copy while both nodes are online',
-    `gnt-instance activate-disks ${instance.name}`,
+    shell`gnt-instance activate-disks ${instance.name}`,
   );
   const accept = isUsableIfDataLossAccepted(bad)
-    ? advise('To give up these writes', `gnt-ha repair --accept-old-copy ${instance.name}`)
+    ? advise('To give up these writes', shell`gnt-ha repair --accept-old-copy ${instance.name}`)
     : [];
   return { because: describeUnusableDrbdCopy(bad), remedy: [...update, ...accept] };
 }

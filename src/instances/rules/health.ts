@@ -1,5 +1,6 @@
 // Classifies the state of an instance as healthy or not, and describes it for the administrator.
 
+import { shell } from '../../env/quote.ts';
 import type { InstanceState, ObservedInstance } from '../facts.ts';
 import { describeDiskFailures } from './disk-failures.ts';
 
@@ -75,5 +76,5 @@ export function isInstanceObservedHealthy(
 
 /** Returns the command that stops the copy on `node` of an instance that runs twice. */
 export function formatStopDuplicateCommand(instance: string, node: string): string {
-  return `gnt-ha repair --stop-copy ${node} ${instance}`;
+  return shell`gnt-ha repair --stop-copy ${node} ${instance}`;
 }

@@ -27,6 +27,7 @@ import {
 } from '../../drbd/rules/newer-data-records.ts';
 import type { PartitionSize } from '../../drbd/rules/write-quorum.ts';
 import { formatTime } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type {
   DrbdDiskStateOnNode,
@@ -450,7 +451,7 @@ export function describeReplacedMirror(instance: string): {
     because: "its mirror was replaced, but the master's configuration still has the old one",
     remedy: [
       ...advise('To find the newer configuration and data, see', 'gnt-ha why GNH109'),
-      ...advise('To give up the newer writes', `gnt-ha repair --accept-old-copy ${instance}`),
+      ...advise('To give up the newer writes', shell`gnt-ha repair --accept-old-copy ${instance}`),
     ],
   };
 }

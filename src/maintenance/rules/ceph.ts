@@ -1,6 +1,7 @@
 // Decides whether planned work may take down a node that runs Ceph daemons.
 
 import type { OkToStopAnswer } from '../../check/ceph-daemons.ts';
+import { shell } from '../../env/quote.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 
 /** Whether Ceph lets a node go down now. */
@@ -42,7 +43,7 @@ export function judgeCephAnswer(
 
   // A wait would hold the maintenance lock, which the return of the other node needs.
   const problem = `Ceph cannot spare ${node} together with ${others.join(', ')}: ${text}`;
-  const remedy = advise(`Return ${other} to service first`, `gnt-ha readmit ${other}`);
+  const remedy = advise(`Return ${other} to service first`, shell`gnt-ha readmit ${other}`);
   return { kind: 'refuse', text: formatWithRemedy(problem, remedy) };
 }
 

@@ -1,5 +1,6 @@
 // Decides how instances return to a node that had failed, and which of its old volumes may be removed.
 
+import { quoteWord, shell } from '../../env/quote.ts';
 import type { MirrorState, ObservedMirror } from '../../instances/facts.ts';
 import { describeInstanceState } from '../../instances/rules/health.ts';
 import { describeAcceptedDataLoss } from '../../instances/rules/mirror.ts';
@@ -128,7 +129,9 @@ function planRemoval(instance: FailbackInstance, node: string): PlanPart {
   const doubt = findDoubtAboutVolumes(instance, node);
   if (doubt !== undefined) {
     const remedy =
-      volumes.length === 0 ? '' : `. If you do not need them: ssh ${node} lvremove -f ${volumes.join(' ')}`;
+      volumes.length === 0
+        ? ''
+        : `. If you do not need them: ${shell`ssh ${node} lvremove -f ${volumes.map(quoteWord)}`}`;
     return { steps: [], left: [`keeps its old volumes: ${doubt}${remedy}`] };
   }
 

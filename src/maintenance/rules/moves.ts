@@ -20,8 +20,8 @@ import type {
 } from './facts.ts';
 import {
   findTemporaryMoveTags,
-  formatInstanceStoppedTag,
   formatTemporaryMoveTags,
+  hasInstanceStoppedTag,
   parseTemporaryMoveTags,
 } from './tags.ts';
 
@@ -234,8 +234,7 @@ function planMoveBack(
   };
 
   // Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`.
-  const wasStoppedHere =
-    !isRunning && primary === node.name && node.tags.includes(formatInstanceStoppedTag(name));
+  const wasStoppedHere = !isRunning && primary === node.name && hasInstanceStoppedTag(node.tags, name);
   if (wasStoppedHere) return { ...move, kind: 'start', text: 'starts again' };
 
   if (!isHomeNode) return connects ? { ...move, kind: 'connect', text: 'connects its mirror' } : undefined;

@@ -6,6 +6,7 @@ import { describeDrainedQueue, listReducedHaWarnings } from '../../cluster/rules
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { failure, type Result } from '../../env/attempt.ts';
+import { shell } from '../../env/quote.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildMarkOfflineFacts, decideWhetherToMarkOffline } from '../../nodes/rules/offline.ts';
 import {
@@ -179,11 +180,11 @@ function findNextMaster(
     case 'fenced':
       return findSuccessor(facts, areAgentsHeld);
     default: {
-      const allNodes = [master, ...nodes].join(' ');
+      const allNodes = [master, ...nodes];
       return failure(
         formatWithRemedy(
           `The master ${master} is gone, too`,
-          advise('If it is off as well, run', `gnt-ha recover ${allNodes}`),
+          advise('If it is off as well, run', shell`gnt-ha recover ${allNodes}`),
         ),
       );
     }

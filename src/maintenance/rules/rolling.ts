@@ -1,5 +1,6 @@
 // Decides the order of a rolling maintenance, and when its command has ended.
 
+import { shell } from '../../env/quote.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { isInMaintenance, ROLLING_DONE_TAG_PREFIX } from '../../state/maintenance-tags.ts';
 import type { NodeUnderMaintenance } from './facts.ts';
@@ -61,7 +62,7 @@ export function chooseNextNode(nodes: readonly RollingMaintenanceNode[], run: st
       kind: 'refused',
       text: formatWithRemedy(
         `${begun.name} and ${second.name} are both in maintenance`,
-        advise('Return one to service', `gnt-ha readmit ${second.name}`),
+        advise('Return one to service', shell`gnt-ha readmit ${second.name}`),
       ),
     };
   }
@@ -74,7 +75,7 @@ export function chooseNextNode(nodes: readonly RollingMaintenanceNode[], run: st
       kind: 'refused',
       text: formatWithRemedy(
         `${begun.name} is in maintenance`,
-        advise('Return it to service first', `gnt-ha readmit ${begun.name}`),
+        advise('Return it to service first', shell`gnt-ha readmit ${begun.name}`),
       ),
     };
   }

@@ -1,6 +1,7 @@
 // Decides the steps that empty a node and bring it back.
 
 import { parenthesize } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import { describeInstanceState } from '../../instances/rules/health.ts';
 import { describeUnusableDrbdCopy, findUnusableDrbdCopy } from '../../instances/rules/mirror.ts';
@@ -28,7 +29,7 @@ import type {
 } from './facts.ts';
 import { planMovesBackToNode, planMovesOffNode } from './moves.ts';
 import { describeResyncs } from './resync.ts';
-import { formatInstanceStoppedTag, formatRollingMaintenanceTag, parseTemporaryMoveTags } from './tags.ts';
+import { formatRollingMaintenanceTag, hasInstanceStoppedTag, parseTemporaryMoveTags } from './tags.ts';
 
 /** Whether the instance has disks on the node, or returns to it after the maintenance. */
 export function isInstanceOnOrMovedFromNode(
@@ -191,7 +192,9 @@ function findWait(instances: readonly InstanceMaintenanceFacts[]): MaintenanceSt
 
   const { name, state } = busy;
   const remedy =
-    state.kind === 'interrupted' ? `. If the maintenance daemon does not fix it: gnt-ha repair ${name}` : '';
+    state.kind === 'interrupted'
+      ? `. If the maintenance daemon does not fix it: ${shell`gnt-ha repair ${name}`}`
+      : '';
   return { kind: 'wait', text: `${name}: ${describeInstanceState(state)}${remedy}` };
 }
 
@@ -264,7 +267,7 @@ export function findRehearsalFencingObstacle(facts: MaintenanceFacts): string | 
   // instance.
   const expected = instances.find(({ shouldRun, primary }) => shouldRun && primary === node.name);
   if (expected !== undefined) {
-    return `Ganeti expects ${expected.name} to run on ${node.name}. If it may stay down: gnt-instance shutdown ${expected.name}`;
+    return `Ganeti expects ${expected.name} to run on ${node.name}. If it may stay down: ${shell`gnt-instance shutdown ${expected.name}`}`;
   }
 
   // The node must still be drained, or it could get new instances or the master role just before it is
@@ -292,7 +295,7 @@ export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep
   if (node.offline) {
     return {
       kind: 'refuse',
-      text: `${name} is offline in Ganeti. When it is healthy: gnt-ha readmit ${name}`,
+      text: `${name} is offline in Ganeti. When it is healthy: ${shell`gnt-ha readmit ${name}`}`,
     };
   }
   if (problem !== undefined) return { kind: isWaitingInVain(facts) ? 'refuse' : 'wait', text: problem };
@@ -351,7 +354,7 @@ function isWaitingInVain({ permissionContext, node }: MaintenanceFacts): boolean
 function decideEnd({ node, instances, settled }: MaintenanceFacts): MaintenanceStep {
   const away = instances.filter(
     ({ name, tags }) =>
-      parseTemporaryMoveTags(tags)?.home === node.name || node.tags.includes(formatInstanceStoppedTag(name)),
+      parseTemporaryMoveTags(tags)?.home === node.name || hasInstanceStoppedTag(node.tags, name),
   );
   const wait = findWait(away);
   if (wait !== undefined) return wait;

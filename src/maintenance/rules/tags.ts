@@ -1,5 +1,6 @@
 // The tags in which a maintenance records what it has done, on the node and on its instances.
 
+import { encodeName } from '../../env/quote.ts';
 import { MAX_TAG_LENGTH } from '../../ganeti/names.ts';
 import {
   MAINTENANCE_TAG,
@@ -8,6 +9,10 @@ import {
   WAS_DRAINED_TAG,
   WAS_STANDBY_TAG,
 } from '../../state/maintenance-tags.ts';
+
+const MOVED_PREFIX = `${MAINTENANCE_TAG_PREFIX}moved:`;
+
+const STOPPED_PREFIX = `${MAINTENANCE_TAG_PREFIX}stopped:`;
 
 /**
  * Returns a tag for the node on which `gnt-ha maintenance --rolling` is working. `value` depends on `kind`:
@@ -24,8 +29,8 @@ export function findNodeMaintenanceTags(tags: readonly string[]): readonly strin
   const prefixes = [
     formatRollingMaintenanceTag('rolling', ''),
     formatRollingMaintenanceTag('boot', ''),
-    formatInstanceMovedTag(''),
-    formatInstanceStoppedTag(''),
+    MOVED_PREFIX,
+    STOPPED_PREFIX,
   ];
   return tags.filter((tag) => fixedTags.includes(tag) || prefixes.some((prefix) => tag.startsWith(prefix)));
 }
@@ -66,7 +71,7 @@ export function parseTemporaryMoveTags(tags: readonly string[]): Away | undefine
 
 /** Returns the node tag which records that the node's maintenance has moved or stopped this instance. */
 export function formatInstanceMovedTag(instance: string): string {
-  return `${MAINTENANCE_TAG_PREFIX}moved:${instance}`.slice(0, MAX_TAG_LENGTH);
+  return formatTagWithName(MOVED_PREFIX, instance);
 }
 
 /**
@@ -75,7 +80,23 @@ export function formatInstanceMovedTag(instance: string): string {
  * The instance is restarted when the maintenance ends, even if it originally came from another node.
  */
 export function formatInstanceStoppedTag(instance: string): string {
-  return `${MAINTENANCE_TAG_PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
+  return formatTagWithName(STOPPED_PREFIX, instance);
+}
+
+/** Whether a node with these tags has the one of `formatInstanceStoppedTag`. */
+export function hasInstanceStoppedTag(nodeTags: readonly string[] | undefined, instance: string): boolean {
+  return hasTagWithName(nodeTags, STOPPED_PREFIX, instance);
+}
+
+function formatTagWithName(prefix: string, instance: string): string {
+  return prefix + encodeName(instance, MAX_TAG_LENGTH - prefix.length);
+}
+
+/** Also recognizes a tag of version 0.2.0, which cut off a name that was too long. */
+function hasTagWithName(tags: readonly string[] | undefined, prefix: string, instance: string): boolean {
+  const cutTag = (prefix + instance).slice(0, MAX_TAG_LENGTH);
+  const wanted = [formatTagWithName(prefix, instance), ...(cutTag.length === MAX_TAG_LENGTH ? [cutTag] : [])];
+  return wanted.some((tag) => tags?.includes(tag));
 }
 
 /**
@@ -91,7 +112,7 @@ export function dropUnverifiedInstanceMoveTags(
   const away = parseTemporaryMoveTags(tags);
   if (away === undefined) return tags;
 
-  const isConfirmed = tagsOfNode(away.home)?.includes(formatInstanceMovedTag(name)) === true;
+  const isConfirmed = hasTagWithName(tagsOfNode(away.home), MOVED_PREFIX, name);
   if (isConfirmed) return tags;
 
   const forged = new Set(findTemporaryMoveTags(tags));

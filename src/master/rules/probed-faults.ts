@@ -4,6 +4,7 @@
 import { hasLostPrimaryNetwork } from '../../cluster/rules/host-fault-attributes.ts';
 import { type ClusterSnapshot, findNodesWithState } from '../../cluster/rules/snapshot.ts';
 import { formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -72,7 +73,7 @@ export function listPrimaryNetworkProblems(cluster: ClusterSnapshot, ssconf: Ssc
         ...REPAIR_NETWORK,
         ...advise(
           'Or, to cut its power so that protected instances fail over, run',
-          `gnt-ha fence ${node}`,
+          shell`gnt-ha fence ${node}`,
           'another node',
         ),
       ],

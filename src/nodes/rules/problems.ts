@@ -12,6 +12,7 @@ import {
 import { describeSuccessorObstacles, type MasterSuccessors } from '../../cluster/rules/successors.ts';
 import { hasEnoughNodesForMasterVote } from '../../cluster/rules/votes.ts';
 import { parenthesize } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
 import {
   adviseRecoverCommand,
@@ -137,7 +138,7 @@ function describeOfflineNode(
     const text = `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti.`;
     const remedy = advise(
       'Start Pacemaker there, then run',
-      `gnt-ha readmit --bring-back ${node}`,
+      shell`gnt-ha readmit --bring-back ${node}`,
       RUN_ON_MASTER,
     );
     return { code, node, cause: 'offline-answering', isPublic: true, text, remedy };
@@ -151,7 +152,7 @@ function describeOfflineNode(
     : 'Boot one node at a time, and readmit it before the next';
 
   const remedy = couldElectOldMaster
-    ? advise(oneAtATime, `gnt-ha readmit ${node}`)
+    ? advise(oneAtATime, shell`gnt-ha readmit ${node}`)
     : adviseReturnOfNode({ name: node, canBeSwitchedOn }, RUN_ON_MASTER);
   return { code, node, cause, isPublic: true, text, remedy };
 }
@@ -279,7 +280,7 @@ function adviseOnFencing(
 
   const { fencings } = findNode(cluster, node);
   if (rule === 'fencing' && isBootAwaited(fencings)) {
-    return advise('Wait for it to boot. If it will not, cut its power', `gnt-ha fence ${node}`);
+    return advise('Wait for it to boot. If it will not, cut its power', shell`gnt-ha fence ${node}`);
   }
   if (rule === 'fencing') {
     const isHeldByPause = fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause');

@@ -15,6 +15,7 @@ import {
   type RejoinedNodeHealthReport,
 } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import { findLastReadmissionMs } from '../../ganeti/node-roles.ts';
 import { adviseOnPermissionRefusal } from '../../permissions/rules/context.ts';
@@ -204,14 +205,14 @@ function listPacemakerObjections(node: string, { cluster }: NodesSnapshot): read
   if (!isFullyJoinedMember(state)) {
     found.push({
       text: `${node} is not a member of the cluster: ${explainNodeState(state)}`,
-      remedy: advise('If it is off, switch it on. See', `gnt-ha why ${node}`),
+      remedy: advise('If it is off, switch it on. See', shell`gnt-ha why ${node}`),
     });
   }
 
   const isBeingFenced = state.fencings.some(({ status }) => status === 'pending');
   const isUnclean = state.pacemaker?.online === true && state.pacemaker.unclean;
   if (isBeingFenced || isUnclean) {
-    found.push({ text: `${node} is about to be fenced`, remedy: advise('See', `gnt-ha why ${node}`) });
+    found.push({ text: `${node} is about to be fenced`, remedy: advise('See', shell`gnt-ha why ${node}`) });
   }
   return found;
 }
@@ -226,7 +227,7 @@ function listGanetiObjections(node: string, { ganeti }: NodesSnapshot): readonly
   if (findUnfixedFaults(entry?.tags).length > 0) {
     found.push({
       text: `${node} has reported a fault`,
-      remedy: advise('When it is repaired', `gnt-ha readmit ${node}`),
+      remedy: advise('When it is repaired', shell`gnt-ha readmit ${node}`),
     });
   }
 
@@ -255,7 +256,7 @@ function listNodeObjections({
       text: `${node} runs instances that belong to other nodes: ${where}`,
       remedy: advise(
         `Reboot ${node}, or end each second copy`,
-        `gnt-ha repair --stop-copy ${node} ${twice[0]}`,
+        shell`gnt-ha repair --stop-copy ${node} ${twice[0]}`,
       ),
     });
   }
@@ -281,10 +282,13 @@ function describeSilentNoded(node: string, message: string): ReadmitObjection {
   const remedy = [
     ...advise(
       'Restart ganeti-noded there. If it runs but rejects this master, run',
-      `gnt-ha readmit ${node}`,
+      shell`gnt-ha readmit ${node}`,
       node,
     ),
-    ...advise('If it has missed a renewal of the certificates, run here', `gnt-node add --readd ${node}`),
+    ...advise(
+      'If it has missed a renewal of the certificates, run here',
+      shell`gnt-node add --readd ${node}`,
+    ),
   ];
   return { text: `noded on ${node} did not answer this master: ${message}`, remedy };
 }

@@ -1,6 +1,7 @@
 // Observe mode, in which ganeti-ha does not react to failures by itself. It recovers a failed node's
 // instances only after an administrator has declared that node to be powered off.
 
+import { shell } from '../../env/quote.ts';
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
@@ -39,7 +40,7 @@ export const OPERATING_MODE_TEXTS = {
 
 /** Returns the advice to run `gnt-ha recover` for a failed node, given by its name in Ganeti. */
 export function adviseRecoverCommand(node: string): Remedy {
-  return advise(`If ${node} is off and stays off, run`, `gnt-ha recover ${node}`, 'another node');
+  return advise(`If ${node} is off and stays off, run`, shell`gnt-ha recover ${node}`, 'another node');
 }
 
 /** The message with which observe mode refuses a command that would have to move the master role. */

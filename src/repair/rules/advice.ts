@@ -1,6 +1,7 @@
 // What an administrator should do about an instance that is not healthy. The safe remedy comes first.
 
 import { DOCS_DIR } from '../../env/paths.ts';
+import { shell } from '../../env/quote.ts';
 import { FORCED_JOB_REASON } from '../../ganeti/job-preconditions.ts';
 import { findUnusableDrbdCopy, isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
 import { adviseOnPermissionRefusal } from '../../permissions/rules/context.ts';
@@ -55,7 +56,7 @@ export function adviseOnUnhealthyInstance(
     const { node = 'the target node', oldestJob } = plan.hangingStorage;
     return advise(
       `If this lasts over a minute, check that storage from ${node}. To see the oldest start, run`,
-      `gnt-job info ${oldestJob}`,
+      shell`gnt-job info ${oldestJob}`,
     );
   }
 
@@ -87,7 +88,7 @@ function adviseAgainstReinstall({ policy, subject }: InstanceRepairPlan): Remedy
 
   return advise(
     'A repair may erase its disks. To prevent that, run',
-    `gnt-instance add-tags ${subject.name} ${AUTOREPAIR_PREFIX}suspend`,
+    shell`gnt-instance add-tags ${subject.name} ${AUTOREPAIR_PREFIX}suspend`,
   );
 }
 
@@ -95,7 +96,10 @@ function adviseOnUnreachableData(instance: RepairInstance, nodes: RepairNodes): 
   const { primary, secondary = primary, observed } = instance;
   const node = nodes.get(primary);
   if (node?.state === 'offline-running') {
-    return [...adviseWaitForOfflineJob(node), ...advise('Run', `gnt-ha readmit --bring-back ${primary}`)];
+    return [
+      ...adviseWaitForOfflineJob(node),
+      ...advise('Run', shell`gnt-ha readmit --bring-back ${primary}`),
+    ];
   }
 
   const badCopy = findUnusableDrbdCopy(observed, secondary);
@@ -131,7 +135,7 @@ function adviseOnRepair(
   if (isGivenUp) {
     return advise(
       'Fix the cause, which gnt-ha report --log shows. Then run',
-      `gnt-ha repair --retry ${name}`,
+      shell`gnt-ha repair --retry ${name}`,
     );
   }
 
@@ -139,7 +143,8 @@ function adviseOnRepair(
     const deadNode = [primary, secondary].find((node) => nodes.get(node)?.state === 'dead');
     const bringBack =
       deadNode === undefined ? [] : adviseReturnOfNode(nodes.get(deadNode) ?? { name: deadNode });
-    const byHand = diagnosis.step === 'start' ? advise('Run', `gnt-instance startup ${name}`) : bringBack;
+    const byHand =
+      diagnosis.step === 'start' ? advise('Run', shell`gnt-instance startup ${name}`) : bringBack;
     return [...byHand, ...advisePolicy(policy, diagnosis)];
   }
 
@@ -164,8 +169,8 @@ function adviseOnWait(
 
   if (wait === 'node-return') {
     return [
-      ...advise(`When ${secondary} is up, run`, `gnt-ha readmit --bring-back ${secondary}`),
-      ...advise('To create a new mirror now, run', `gnt-ha repair ${name}`),
+      ...advise(`When ${secondary} is up, run`, shell`gnt-ha readmit --bring-back ${secondary}`),
+      ...advise('To create a new mirror now, run', shell`gnt-ha repair ${name}`),
     ];
   }
 
@@ -190,13 +195,13 @@ function advisePolicy(policy: RepairPolicy, { type }: RepairableDiagnosis): Reme
     return advise(`To allow this repair, change the policy tag of ${from.object} ${from.name} to ${tag}`);
   }
 
-  return advise('To allow such repairs, run', `gnt-ha setup --set repairs.policy=${type}`);
+  return advise('To allow such repairs, run', shell`gnt-ha setup --set repairs.policy=${type}`);
 }
 
 /** Returns the advice for a repair that a cluster-wide state forbids, such as a pause or observe mode. */
 function adviseOnStop(instance: string, stop: PermissionRefusal | undefined): Remedy {
   // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
-  if (stop?.kind === 'observe-only') return advise('Run', `gnt-ha repair ${instance}`);
+  if (stop?.kind === 'observe-only') return advise('Run', shell`gnt-ha repair ${instance}`);
   if (stop?.kind === 'newer-master') return adviseOnPermissionRefusal(stop);
 
   return advise('Fix what stops the repairs. To end a pause, run', 'gnt-ha resume');
@@ -213,7 +218,7 @@ export function adviseOnUnusedConsent(
   { name, primary, secondary = '', observed }: RepairInstance,
   nodes: RepairNodes,
 ): Remedy {
-  const consent = `gnt-ha repair --accept-old-copy ${name}`;
+  const consent = shell`gnt-ha repair --accept-old-copy ${name}`;
   const isDead = (node: string): boolean => nodes.get(node)?.state === 'dead';
 
   const needsStart = observed.state.kind === 'stopped' && !isDead(primary);
@@ -222,7 +227,7 @@ export function adviseOnUnusedConsent(
     return [
       ...advise(
         'No repair starts a stopped instance. To start it on that copy, run',
-        `gnt-instance startup --reason=${FORCED_JOB_REASON} ${name}`,
+        shell`gnt-instance startup --reason=${FORCED_JOB_REASON} ${name}`,
       ),
       ...advise('If DRBD refuses that start, run', consent),
     ];

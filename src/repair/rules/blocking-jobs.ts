@@ -2,6 +2,7 @@
 
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import { findProgramThatSubmittedOpcode } from '../../ganeti/job.ts';
 import { isGanetiHaOpcode, isOcfAgentJobSource } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
@@ -253,7 +254,7 @@ export function describeBlockingJob(
   const remedy =
     running !== undefined && isBackup(running)
       ? advise('To let a recovery end backups', 'gnt-ha setup --set repairs.keep-exports=false')
-      : advise('See', `gnt-job info ${id}`);
+      : advise('See', shell`gnt-job info ${id}`);
 
   const text = `The recovery of ${formatTruncatedList(instances)} waits for the locks of job ${id} (${what})`;
   return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };

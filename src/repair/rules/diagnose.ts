@@ -1,6 +1,7 @@
 // What is wrong with an instance, and which step repairs it.
 
 import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
+import { shell } from '../../env/quote.ts';
 import { adviseReturnOfNode } from '../../problems/remedies.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { isInstanceDisplacedByFailure } from '../../state/former-node-tags.ts';
@@ -227,13 +228,13 @@ function diagnoseByNodes(
   if (outcome.kind === 'blocked') return blockByNodes(outcome.rule, fault, primary, secondary ?? primary);
 
   if (instance.adminState === 'offline') {
-    const remedy = advise('To allow its repair, run', `gnt-instance modify --online ${instance.name}`);
+    const remedy = advise('To allow its repair, run', shell`gnt-instance modify --online ${instance.name}`);
     return toBlockedDiagnosis('admin-offline', `${fault}, and its admin state is offline`, remedy);
   }
 
   const obstacle = findMoveObstacle(instance, outcome.step, nodes);
   if (obstacle !== undefined) {
-    const remedy = advise('When it is ready, run', `gnt-ha readmit ${primary.name}`);
+    const remedy = advise('When it is ready, run', shell`gnt-ha readmit ${primary.name}`);
     return toBlockedDiagnosis('no-target', `${fault}; ${obstacle}`, remedy);
   }
 
@@ -315,7 +316,7 @@ function findRehearsal(
 
   const remedy = advise(
     `Wait for ${node.name}. If it does not come back, run`,
-    `gnt-node remove-tags ${node.name} ${FENCING_REHEARSAL_TAG}`,
+    shell`gnt-node remove-tags ${node.name} ${FENCING_REHEARSAL_TAG}`,
   );
   return toBlockedDiagnosis('rehearsal', `${node.name} was fenced for a rehearsal`, remedy);
 }
@@ -376,7 +377,7 @@ function describeRepairNodeState({ state, isFenced, offlineBy }: RepairNode): st
 /** Advises waiting for the node's offline job, if it has one. Until that job ends, there is nothing to readmit. */
 export function adviseWaitForOfflineJob({ offlineBy }: RepairNode): Remedy {
   if (offlineBy === undefined) return [];
-  return advise(`Wait for job ${offlineBy} to end. To see it, run`, `gnt-job info ${offlineBy}`);
+  return advise(`Wait for job ${offlineBy} to end. To see it, run`, shell`gnt-job info ${offlineBy}`);
 }
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): InstanceDiagnosis {
@@ -396,10 +397,10 @@ function blockByNodes(
   secondary: RepairNode,
 ): InstanceDiagnosis {
   if (rule === 'last-copy') {
-    const flag = secondary.state === 'drained' ? '--drained=no' : '--vm-capable=yes';
+    const flag = secondary.state === 'drained' ? 'drained=no' : 'vm-capable=yes';
     const remedy = advise(
       `To start it on ${secondary.name} instead, run`,
-      `gnt-node modify ${flag} ${secondary.name}`,
+      shell`gnt-node modify --${flag} ${secondary.name}`,
     );
     return toBlockedDiagnosis(rule, fault, [...adviseReturnOfNode(primary), ...remedy]);
   }
@@ -407,13 +408,15 @@ function blockByNodes(
   const blockingState = rule === 'node-running' ? 'offline-running' : 'unknown';
   const node = primary.state === blockingState ? primary : secondary;
   const { name, isFenced } = node;
-  if (isFenced) return toBlockedDiagnosis(rule, fault, advise('If this lasts, run', `gnt-ha why ${name}`));
+  if (isFenced) {
+    return toBlockedDiagnosis(rule, fault, advise('If this lasts, run', shell`gnt-ha why ${name}`));
+  }
 
   if (rule === 'node-running') {
     return toBlockedDiagnosis(rule, fault, [
       ...adviseWaitForOfflineJob(node),
-      ...advise(`If ${name} is healthy, run`, `gnt-ha readmit --bring-back ${name}`),
-      ...advise('Otherwise run', `gnt-ha fence ${name}`),
+      ...advise(`If ${name} is healthy, run`, shell`gnt-ha readmit --bring-back ${name}`),
+      ...advise('Otherwise run', shell`gnt-ha fence ${name}`),
     ]);
   }
   return toBlockedDiagnosis(rule, fault, [

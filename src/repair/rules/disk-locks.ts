@@ -1,5 +1,6 @@
 // Decides whose lock has made a start fail, and what the administrator is told about it.
 
+import { shell } from '../../env/quote.ts';
 import { findLockKind } from '../../ganeti/start-errors.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { listTagsObsoleteOnReturnToNode } from '../../state/former-node-tags.ts';
@@ -82,7 +83,7 @@ export function adviseOnDiskLock(lock: DiskLock, { name, primary }: RepairInstan
           `The Ceph key of ${primary} may not take over a lock. Give it mon 'profile rbd'. See`,
           'gnt-ha check',
         ),
-        ...advise('Then wait for the next attempt, or run', `gnt-instance startup ${name}`),
+        ...advise('Then wait for the next attempt, or run', shell`gnt-instance startup ${name}`),
       ];
   }
 }

@@ -2,6 +2,7 @@
 
 import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
+import { shell } from '../../env/quote.ts';
 import type { InstanceState, UnusableDrbdCopy } from '../../instances/facts.ts';
 import {
   describeInstanceState,
@@ -42,7 +43,7 @@ export function toBlockedDiagnosis(
 function adviseOldCopy(instance: string): Remedy {
   return advise(
     'If that node is lost for good, this gives up the newer writes',
-    `gnt-ha repair --accept-old-copy ${instance}`,
+    shell`gnt-ha repair --accept-old-copy ${instance}`,
   );
 }
 
@@ -85,7 +86,7 @@ export function refineDiagnosisByGuestState(
   // that process, so a repair would start the guest a second time.
   const hasProcess = state.kind === 'running' || state.kind === 'paused';
   if (hasProcess && primary.state === 'dead') {
-    const remedy = advise('If that node is healthy, run', `gnt-ha readmit --bring-back ${primary.name}`);
+    const remedy = advise('If that node is healthy, run', shell`gnt-ha readmit --bring-back ${primary.name}`);
     return toBlockedDiagnosis(
       'node-running',
       `it still runs on ${primary.name}, which is marked offline`,
@@ -108,7 +109,7 @@ function blockUnknownState(
     return toBlockedDiagnosis('node-silent', state.because, remedy);
   }
 
-  const remedy = state.rejectedBy ? advise('Run', `gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED;
+  const remedy = state.rejectedBy ? advise('Run', shell`gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED;
   return toBlockedDiagnosis('not-observed', state.because, remedy);
 }
 
@@ -126,7 +127,7 @@ function diagnoseByState(
       // that are reserved on its target node. The repair waits for the running job in either case.
       if (isBroken) return expected;
 
-      const remedy = advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`);
+      const remedy = advise('Wait for that job. To follow it, run', shell`gnt-job watch ${state.job}`);
       return toBlockedDiagnosis('busy', state.because, remedy);
     }
     case 'paused': {
@@ -197,7 +198,7 @@ function checkPrimaryCopy(diagnosis: InstanceDiagnosis, instance: RepairInstance
   }
 
   const remedy = [
-    ...advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`),
+    ...advise(`When ${secondary} is online, run`, shell`gnt-instance failover ${name}`),
     ...adviseOldCopy(name),
   ];
   return toBlockedDiagnosis('old-copy', describeUnusableDrbdCopy(badCopy), remedy);
@@ -238,7 +239,7 @@ function checkBadPrimaryCopy(
     );
   }
 
-  const remedy = advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`);
+  const remedy = advise(`When ${secondary} is online, run`, shell`gnt-instance failover ${name}`);
   return toBlockedDiagnosis('bad-copy', describeUnusableDrbdCopy(badCopy), remedy);
 }
 
@@ -263,7 +264,7 @@ function diagnoseUserDown(
 
   const remedy = advise(
     'To have it moved while it stays stopped, run',
-    `gnt-instance shutdown --ignore-offline ${name}`,
+    shell`gnt-instance shutdown --ignore-offline ${name}`,
   );
   return toBlockedDiagnosis('user-down', `${expected.because}; ${describeInstanceState(state)}`, remedy);
 }
@@ -278,12 +279,12 @@ function diagnoseDown(
   { name, noStart }: RepairNode,
   { waitsFor, orderlyEnd }: Extract<InstanceState, { kind: 'down' }>,
 ): InstanceDiagnosis {
-  const startByHand = advise('To start it now, run', `gnt-instance startup ${instance.name}`);
+  const startByHand = advise('To start it now, run', shell`gnt-instance startup ${instance.name}`);
   if (noStart !== undefined) {
     const remedy =
       noStart.kind === 'watcher-paused'
         ? startByHand
-        : advise(`When ${name} is up and ready, run`, `gnt-ha readmit ${name}`);
+        : advise(`When ${name} is up and ready, run`, shell`gnt-ha readmit ${name}`);
     return toBlockedDiagnosis('not-running', `it is not started, because ${noStart.because}`, remedy);
   }
 
@@ -407,7 +408,7 @@ function adviseOnGivenUpCopy({ name, observed }: RepairInstance): Remedy {
   if (canBeSaved) {
     return advise(
       'To keep them, check that the replication network works, and run',
-      `gnt-instance activate-disks ${name}`,
+      shell`gnt-instance activate-disks ${name}`,
     );
   }
 
@@ -423,12 +424,12 @@ function blockByMirror(instance: RepairInstance, badCopy: UnusableDrbdCopy): Ins
 
 function adviseOnBadCopy({ name, observed }: RepairInstance, badCopy: UnusableDrbdCopy): Remedy {
   if (badCopy.kind === 'failed') {
-    return advise('When that disk works again, run', `gnt-instance replace-disks --auto ${name}`);
+    return advise('When that disk works again, run', shell`gnt-instance replace-disks --auto ${name}`);
   }
   if (observed.mirror === 'syncing') return AWAIT_RESYNC;
 
   if (observed.state.kind !== 'running' || observed.apart === 'no-device') {
-    return advise('To update that copy, run', `gnt-instance activate-disks ${name}`);
+    return advise('To update that copy, run', shell`gnt-instance activate-disks ${name}`);
   }
   if (observed.apart === 'stand-alone') {
     return advise('DRBD has stopped connecting. For the reason, run', 'dmesg | grep drbd', 'both nodes');

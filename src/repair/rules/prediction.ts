@@ -1,5 +1,6 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
+import { shell } from '../../env/quote.ts';
 import type { UnusableDrbdCopy } from '../../instances/facts.ts';
 import { isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
@@ -138,7 +139,7 @@ function predictFailoversByHarep(
     if (instance.template !== 'drbd') {
       const remedy = advise(
         'To accept the risk',
-        `gnt-instance add-tags INSTANCE ${UNPROTECTED_INSTANCE_TAG}`,
+        shell`gnt-instance add-tags INSTANCE ${UNPROTECTED_INSTANCE_TAG}`,
       );
       return { ...down, risk: 'repairs-stopped', because: 'harep fails over only DRBD instances', remedy };
     }

@@ -1,6 +1,7 @@
 // The rules for a cluster whose repairs are switched off, and are left to Ganeti's harep or to an administrator.
 
 import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
+import { shell } from '../../env/quote.ts';
 import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts } from '../facts.ts';
@@ -64,7 +65,7 @@ export function adviseWhileRepairsAreOff(
   if (leftTo === 'harep' && state === 'failed') {
     return advise(
       'Fix the cause, which gnt-job list --error shows. harep skips the instance until you run',
-      `gnt-ha repair --retry ${name}`,
+      shell`gnt-ha repair --retry ${name}`,
     );
   }
 
@@ -72,7 +73,7 @@ export function adviseWhileRepairsAreOff(
   if (!isDue) return undefined;
 
   // Without `--watch`, nobody would remove the `pending` tag.
-  if (leftTo === 'administrator') return advise('Run', `gnt-ha repair --watch ${name}`);
+  if (leftTo === 'administrator') return advise('Run', shell`gnt-ha repair --watch ${name}`);
   if (isWaitingForHarep(plan)) {
     const primary = nodes.get(subject.primary);
     if (primary?.offlineBy !== undefined) return adviseWaitForOfflineJob(primary);
@@ -84,7 +85,7 @@ export function adviseWhileRepairsAreOff(
   }
 
   const command = diagnosis.step === 'start' ? 'startup' : diagnosis.step;
-  return advise('harep does not repair this. Run', `gnt-instance ${command} ${name}`);
+  return advise('harep does not repair this. Run', shell`gnt-instance ${command} ${name}`);
 }
 
 /**

@@ -1,6 +1,7 @@
 // Turns a failure record into the report that `gnt-ha report`, the status page and the notifications show.
 
 import { formatCount, formatTime, formatTruncatedList } from '../../env/format.ts';
+import { shell } from '../../env/quote.ts';
 import { type ClusterHealth, isHealthPartlyUnknown } from '../../health/rules/health.ts';
 import { isInstanceUnavailable } from '../../health/rules/instances.ts';
 import { formatProblemLines } from '../../health/texts.ts';
@@ -401,7 +402,9 @@ function listRemainingWork(
     ({ instance, from, now }) => now !== null && now.node !== from && !ofHarep.has(instance),
   );
   const homes = new Set(displaced.map(({ from }) => from));
-  return [...homes].map((node) => `To return the instances of ${node}: gnt-ha readmit --bring-back ${node}`);
+  return [...homes].map(
+    (node) => `To return the instances of ${node}: ${shell`gnt-ha readmit --bring-back ${node}`}`,
+  );
 }
 
 /** Returns the headline of a report, such as `h3.example.org failed at 2026-11-21 18:00:30 UTC`. */

@@ -2,6 +2,7 @@
 // hook after a shutdown.
 
 import { LAST_MIGRATION_TIMES_DIR } from '../../../src/env/paths.ts';
+import { encodeName } from '../../../src/env/quote.ts';
 import { type OpcodeGateVerdict, runOpcodeSafetyGate } from '../../../src/instances/gate.ts';
 import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
 import {
@@ -38,7 +39,9 @@ export async function passGate(operation: Operation, entry: InstanceEntry, targe
   // On a real node, the hook's script records the migration.
   if (op.OP_ID === 'OP_INSTANCE_MIGRATE') {
     const { masterRole, uptimeSeconds } = readFacts(master, call);
-    if (masterRole === 'held') master.disk.write(`${LAST_MIGRATION_TIMES_DIR}/${name}`, `${uptimeSeconds}`);
+    if (masterRole === 'held') {
+      master.disk.write(`${LAST_MIGRATION_TIMES_DIR}/${encodeName(name)}`, `${uptimeSeconds}`);
+    }
   }
 }
 
