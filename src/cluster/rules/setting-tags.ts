@@ -3,6 +3,7 @@
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
+import { looksProtective, resemblesOwnTag } from './near-miss-tags.ts';
 import {
   OFFLINE_WITHOUT_FENCING_SETTING,
   SETTINGS,
@@ -160,28 +161,31 @@ export function findSettingOfTag(tag: string): RowKey | undefined {
   return (Object.keys(ROWS) as RowKey[]).find((key) => filterTagsOfSetting([tag], key).length > 0);
 }
 
-/** Matches the prefixes of our setting tags. An unknown tag with such a prefix is probably misspelled. */
-const OWN_PREFIX = /^ocf:(?:ganeti-master|ganeti-node|node-offline|repair|balance|web|check):/;
-
 /**
  * Returns one problem for each of our cluster tags that is unknown, invalid, or overridden by a safer one.
  */
 export function listIgnoredTags(tags: readonly string[], nodeCount = 1): readonly Problem[] {
-  const ownTags = [...new Set(tags.filter((tag) => OWN_PREFIX.test(tag)))].sort();
+  const ownTags = [...new Set(tags.filter(resemblesOwnTag))].sort();
   const problems: Problem[] = [];
 
   for (const tag of ownTags) {
     const why = explainIgnoredTag(tags, tag, nodeCount);
     if (why === undefined) continue;
 
+    const isBlocking = isBlockingClusterTag(tag);
     problems.push({
       code: Reason.invalidClusterTag,
-      text: `The cluster tag ${tag} has no effect: ${why}`,
-      remedy: advise('Run', `gnt-cluster remove-tags ${tag}`),
+      text: `The cluster tag ${tag} ${isBlocking ? 'blocks all repairs' : 'has no effect'}: ${why}`,
+      remedy: advise(isBlocking ? 'Add the correct tag, then run' : 'Run', `gnt-cluster remove-tags ${tag}`),
       topic: tag,
     });
   }
   return problems;
+}
+
+/** Whether a cluster tag is no valid setting, but looks like one that restricts the handling of failures. */
+export function isBlockingClusterTag(tag: string): boolean {
+  return resemblesOwnTag(tag) && looksProtective(tag) && explainIgnoredTag([tag], tag, 1) !== undefined;
 }
 
 function explainIgnoredTag(tags: readonly string[], tag: string, nodeCount: number): string | undefined {

@@ -1,11 +1,10 @@
 // Reads from the tags which repairs are allowed for an instance and what priority it has, and finds tags that
 // have no effect.
 
-import { findSettingOfTag } from '../../cluster/rules/setting-tags.ts';
+import { resemblesOwnTag } from '../../cluster/rules/near-miss-tags.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { isFormerNodeOrVolumeTag } from '../../state/former-node-tags.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
   type InstanceDiagnosis,
@@ -21,15 +20,13 @@ import {
 import {
   CLUSTER_POLICY_SOURCE,
   listTaggedObjects,
-  PREFER_AVAILABILITY_TAG,
   PRIORITY_TAG_PREFIX,
   parseRepairPriorityTag,
   parseRepairTag,
-  parseStartAfterRepairTag,
   readRepairTagState,
   type TaggedClusterObjects,
-  UNPROTECTED_INSTANCE_TAG,
 } from '../tags.ts';
+import { explainMeaninglessTag, isBlockingTag } from './meaningless-tags.ts';
 
 /** Whether the `allowed` repair type covers the `needed` one. Each type also covers the less risky types. */
 export function permitsRepairType(allowed: RepairType, needed: RepairType): boolean {
@@ -83,9 +80,6 @@ export function findExpiredSuspensions(
   );
 }
 
-/** The prefix of ganeti-ha's own repair tags, which harep does not know. */
-const OWN_PREFIX = 'ocf:repair:';
-
 /**
  * The most warnings about the tags of one Ganeti object. Without a limit, each of up to 4,096 tags could
  * cause one.
@@ -93,12 +87,17 @@ const OWN_PREFIX = 'ocf:repair:';
 const MAX_WARNINGS = 20;
 
 /** Returns a problem for each tag that cannot be read or has no effect. */
-export function listTagWarnings(facts: TaggedClusterObjects): readonly Problem[] {
+export function listTagWarnings(
+  facts: TaggedClusterObjects & Pick<RepairFacts, 'nodes'>,
+): readonly Problem[] {
   const clusterPriority = findHighestPriority(facts.clusterTags);
 
-  // Skip the cluster's `ocf:repair:` tags, because `listIgnoredTags` checks those.
-  const clusterTags = facts.clusterTags.filter((tag) => !tag.startsWith(OWN_PREFIX));
-  const objects = listTaggedObjects({ ...facts, clusterTags });
+  // Skip the cluster's `ocf:` tags, because `listIgnoredTags` checks those.
+  const clusterTags = facts.clusterTags.filter((tag) => !resemblesOwnTag(tag));
+  const objects = [
+    ...listTaggedObjects({ ...facts, clusterTags }),
+    ...[...facts.nodes].map(([name, { tags = [] }]) => ({ on: { object: 'node', name }, tags }) as const),
+  ];
   return objects.flatMap(({ on, tags }) => checkTags(on, tags, clusterPriority).slice(0, MAX_WARNINGS));
 }
 
@@ -113,20 +112,18 @@ function checkTags(
   const warnings: Problem[] = [];
 
   for (const tag of tags) {
-    const parsed = parseRepairTag(tag);
     const removal = formatTagCommand('remove-tags', on, tag);
-
-    if (parsed?.kind === 'unreadable-suspend' || (parsed?.kind === 'unclear' && parsed.about === 'policy')) {
+    const whyBlocking = explainBlockingTag(on, tag);
+    if (whyBlocking !== undefined) {
       // Advise adding the correct tag first. Merely removing the malformed one would allow repairs that
       // somebody wanted to forbid.
       const remedy = advise('Add the correct tag, then run', removal);
-      warnings.push(describeBadTag(on, tag, `blocks repairs: ${parsed.because}`, remedy));
+      warnings.push(describeBadTag(on, tag, `blocks repairs${whyBlocking}`, remedy));
       continue;
     }
 
-    const why = tag.startsWith(PRIORITY_TAG_PREFIX)
-      ? checkPriority(tag, priority, clusterPriority)
-      : checkPlace(on, tag);
+    const isPriority = tag.startsWith(PRIORITY_TAG_PREFIX) && on.object !== 'node';
+    const why = isPriority ? checkPriority(tag, priority, clusterPriority) : explainMeaninglessTag(on, tag);
     if (why !== undefined) {
       warnings.push(describeBadTag(on, tag, `has no effect${why}`, advise('Remove it', removal)));
     }
@@ -138,6 +135,17 @@ function checkTags(
     warnings.push(describeBadTag(on, tag, `blocks repairs: ${because}`, remedy));
   }
   return warnings;
+}
+
+/** Returns why a tag blocks repairs until it is corrected, as the end of a sentence, or undefined. */
+function explainBlockingTag(on: RepairPolicyTagOwner, tag: string): string | undefined {
+  const parsed = parseRepairTag(tag);
+  if (parsed?.kind === 'unreadable-suspend' || (parsed?.kind === 'unclear' && parsed.about === 'policy')) {
+    return `: ${parsed.because}`;
+  }
+
+  if (!isBlockingTag(on, tag)) return undefined;
+  return `, because it seems meant to restrict them, but has no effect${explainMeaninglessTag(on, tag)}`;
 }
 
 function describeBadTag(on: RepairPolicyTagOwner, tag: string, effect: string, remedy: Remedy): Problem {
@@ -156,28 +164,6 @@ function checkPriority(tag: string, effective = -1, limit?: number): string | un
   if (priority === undefined) return ': it needs a whole number from 0 to 100';
   if (priority > effective) return `, because the cluster tag ${PRIORITY_TAG_PREFIX}${limit} is the limit`;
   return priority === effective ? undefined : `, because ${PRIORITY_TAG_PREFIX}${effective} is higher`;
-}
-
-/**
- * Returns why a repair tag has no effect on this kind of Ganeti object, as the end of a sentence, or
- * undefined if the tag is valid there.
- */
-function checkPlace({ object }: RepairPolicyTagOwner, tag: string): string | undefined {
-  const isRecord = ['unclear', 'pending', 'result'].includes(parseRepairTag(tag)?.kind ?? '');
-  const isValidAnywhere = !isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY_TAG);
-  if (isValidAnywhere) return undefined;
-
-  const misplaced = object === 'instance' ? ' on an instance' : ` on a ${object}`;
-  const isInstanceTag =
-    isRecord ||
-    tag === UNPROTECTED_INSTANCE_TAG ||
-    isFormerNodeOrVolumeTag(tag) ||
-    parseStartAfterRepairTag(tag) !== undefined;
-  if (isInstanceTag) return object === 'instance' ? undefined : misplaced;
-
-  // Warn about an unknown tag with our prefix too: it is probably misspelled, and its author expects it to
-  // work.
-  return findSettingOfTag(tag) === undefined ? ': it is unknown' : misplaced;
 }
 
 /** The properties of an instance that decide which tags apply to it. */
@@ -223,8 +209,13 @@ export function createPolicyLookup(
   facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'nodes'>,
 ): (instance: TaggedInstance & { readonly secondary?: string | undefined }) => RepairPolicy {
   const byTags = createTagPolicyLookup(facts, facts.nowMs);
+  const findBlock = createBlockingTagLookup(facts);
 
   return (instance) => {
+    // A tag that looks protective outranks even a nearer policy, because its intended scope is not known.
+    const block = findBlock(instance);
+    if (block !== undefined) return block;
+
     const policy = byTags(instance);
 
     // If one of the instance's nodes reports a fault that requires evacuation, allow the move even if the
@@ -238,6 +229,23 @@ export function createPolicyLookup(
     }
     return policy;
   };
+}
+
+/** Returns a function that finds a tag which blocks the repairs of an instance, also on its primary node. */
+function createBlockingTagLookup(
+  facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
+): (instance: TaggedInstance) => RepairPolicy | undefined {
+  const findNearest = createTagLookup(facts, findBlockingTag);
+  const ofNodes = new Map(
+    [...facts.nodes].map(([name, { tags = [] }]) => [name, findBlockingTag(tags, { object: 'node', name })]),
+  );
+
+  return (instance) => findNearest(instance) ?? ofNodes.get(instance.primary);
+}
+
+function findBlockingTag(tags: readonly string[], from: RepairPolicyTagOwner): RepairPolicy | undefined {
+  const [tag] = tags.filter((candidate) => isBlockingTag(from, candidate)).sort();
+  return tag === undefined ? undefined : { kind: 'unclear', tag, from };
 }
 
 /** Returns the policy that the tags of one object set, or `none`. The most restrictive tag wins. */

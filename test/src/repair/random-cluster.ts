@@ -60,7 +60,7 @@ const brokenRecordTag = fc.constantFrom(
 
 export const startTag = id.map((repairId) => `ocf:repair:start:${repairId}`);
 
-const strangeTag = fc.constantFrom('production', 'ocf:repair:priority:9', 'ganeti:watcher:other');
+const strangeTag = fc.constantFrom('production', 'ocf:repair:priority:9', 'ganeti:other');
 
 export const anyTag = fc.oneof(
   policyTag,

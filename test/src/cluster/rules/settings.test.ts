@@ -57,7 +57,7 @@ function assertUnused(unused: readonly string[], others: readonly string[] = [])
 
 it('the defaults apply without tags, and tags of other programs change nothing', () => {
   assert.deepEqual(resolve([]), DEFAULTS);
-  const foreign = ['production', 'htools:iextags:x', 'ocf:other:mode:full'];
+  const foreign = ['production', 'htools:iextags:x', 'other:mode:full'];
   assert.deepEqual([readAll(foreign), listIgnoredTags(foreign)], [readAll([]), []]);
 });
 

@@ -309,7 +309,7 @@ describe('a warning about a tag', () => {
       taggedCluster({
         cluster: [pending],
         group: [`${P}pending:x`, 'ocf:repair:max:3'],
-        instances: { web: ['ocf:repair:off'] },
+        instances: { web: ['ocf:repair:max:3'] },
       }),
     );
     assert.deepEqual(
@@ -318,7 +318,7 @@ describe('a warning about a tag', () => {
         `The cluster tag ${pending} has no effect on a cluster`,
         `The tag ${P}pending:x of group red has no effect on a group`,
         'The tag ocf:repair:max:3 of group red has no effect on a group',
-        'The tag ocf:repair:off of instance web has no effect on an instance',
+        'The tag ocf:repair:max:3 of instance web has no effect on an instance',
       ],
     );
   });
@@ -369,3 +369,106 @@ describe('a warning about a tag', () => {
 function warningsOf(facts: Parameters<typeof listTagWarnings>[0]): readonly string[] {
   return listTagWarnings(facts).map((warning) => formatProblemForTerminal(warning).replaceAll('\n  ', ' '));
 }
+
+describe('a tag that looks protective', () => {
+  const REINSTALL = [`${P}reinstall`];
+
+  for (const tag of [
+    'Ganeti:watcher:autorepair:suspend',
+    'GANETI:WATCHER:AUTOREPAIR:SUSPEND',
+    'ganeti:watcher:autorepair:Suspend',
+    'Ganeti:watcher:autorepair:migrate',
+    'ganeti:watcher:auto-repair:suspend',
+    'ganeti:watcher:autorepare:suspend',
+    'ganeti:wacher:autorepair:suspend',
+    'ganetti:watcher:autorepair:suspend',
+    'ganeti:autorepair:suspend',
+    'ganeti:watcher:suspend',
+    'ganeti-watcher-autorepair-suspend',
+    'ganeti.watcher.autorepair.suspend',
+    'autorepair:suspend',
+    'no-autorepair',
+    'ocf:repair:suspend',
+    'ocf:repairs:off',
+    'ocf:repair:Off',
+    'OCF:repair:off',
+    'ofc:repair:off',
+    'repair:off',
+    'ocf:repair:enabled:false',
+    'ocf:repair:max:0',
+    'ocf:repair:keep_exports',
+    'ocf:Observe-only',
+    'ocf:observe_only',
+    'ocf:observe',
+    'observe-only',
+    'ocf:node-offline:on-return:Offline',
+  ]) {
+    it(`blocks repairs and is reported once, on each kind of object: ${tag}`, () => {
+      for (const object of ['instance', 'group', 'cluster']) {
+        const tags = { instance: [], group: [], cluster: [], [object]: [tag, ...REINSTALL] };
+        assert.equal(policy(tags).kind, 'unclear', object);
+      }
+
+      const onCluster = [
+        ...warningsOf(taggedCluster({ cluster: [tag] })),
+        ...listIgnoredTags([tag]).map(formatProblemForTerminal),
+      ];
+      const onGroup = warningsOf(taggedCluster({ group: [tag] }));
+      for (const warnings of [onCluster, onGroup]) {
+        assert.equal(warnings.length, 1);
+        assert.match(warnings.join(), /blocks (all )?repairs.*Add the correct tag/);
+      }
+    });
+  }
+
+  it('blocks the repair of an instance with a policy of its own', () => {
+    assert.equal(policy({ instance: REINSTALL, cluster: ['ocf:repairs:off'] }).kind, 'unclear');
+  });
+
+  for (const tag of ['ocf:repair:off', 'ocf:observe-only']) {
+    it(`blocks repairs on an instance if it is valid only on the cluster: ${tag}`, () => {
+      assert.equal(policy({ instance: [tag], cluster: REINSTALL }).kind, 'unclear');
+      assert.equal(policy({ instance: REINSTALL, cluster: [tag] }).kind, 'allowed');
+    });
+  }
+
+  it('blocks the repairs of the instances of a node, where Ganeti knows no suspension', () => {
+    const facts = withNode(taggedCluster({ cluster: REINSTALL }), 'h1.lab.test', { tags: [`${P}suspend`] });
+    const kindOn = (primary: string) => createPolicyLookup(facts)({ name: 'web', primary, tags: [] }).kind;
+
+    assert.deepEqual(['h1.lab.test', 'h2.lab.test'].map(kindOn), ['unclear', 'allowed']);
+    assert.match(warningsOf(facts).join(), /of node h1\.lab\.test blocks repairs.*no effect on a node/);
+  });
+});
+
+describe('a tag that does not look protective', () => {
+  for (const tag of [
+    'suspended',
+    'billing:suspend',
+    'ganetimgr:user:watcher',
+    'customer:joes-autorepair',
+    'repair:ticket-0',
+    'backup:off',
+    'ganeti:prod',
+    'ocf:repair:priority:0',
+    'ocf:repair:keep-volumes',
+    'ocf:repair:from:1:node-0',
+    'ocf:maintenance:home:observer.lab.test',
+  ]) {
+    it(`is neither reported nor blocks a repair: ${tag}`, () => {
+      assert.equal(policy({ instance: [tag], cluster: [`${P}failover`] }).kind, 'allowed');
+      assert.deepEqual(warningsOf(taggedCluster({ instances: { web: [tag] } })), []);
+    });
+  }
+
+  for (const tag of ['ocf:unheard-of', 'ocf:Balance:on', 'ocf:balance:off', 'ocf:repairs:max:3']) {
+    it(`is reported if it has our prefix, but blocks no repair: ${tag}`, () => {
+      assert.equal(policy({ instance: [tag], cluster: [tag, `${P}failover`] }).kind, 'allowed');
+      assert.match(listIgnoredTags([tag]).map(formatProblemForTerminal).join(), /has no effect/);
+      assert.match(
+        warningsOf(taggedCluster({ instances: { web: [tag] } })).join(),
+        /has no effect: it is unknown/,
+      );
+    });
+  }
+});
