@@ -3,6 +3,7 @@
 import type { Env, StatResult } from '../env/env.ts';
 import { formatIsoSeconds } from '../env/format.ts';
 import { SIMULATED_FAULTS_DIR } from '../env/paths.ts';
+import { parseDuration, parseTimestamp } from '../env/typed-times.ts';
 
 /**
  * The faults that can be simulated. It is deliberately impossible to simulate proof that a node is dead,
@@ -122,7 +123,12 @@ function readSimulationFile(env: Env, agentName: string, name: string, folder: S
     return refuse(`${path} has a time in the future, so its end is not known`);
   }
 
-  const untilMs = Math.min(readExpiry(content.value, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
+  const expiryMs = readExpiry(content.value, content.mtimeMs);
+  if (expiryMs === undefined) {
+    return refuse(`${path} must be empty, or have one line such as "for 30m" or "until 2026-01-31T12:00Z"`);
+  }
+
+  const untilMs = Math.min(expiryMs, content.mtimeMs + MAX_LIFETIME_MS);
   if (untilMs <= nowMs) return IGNORED;
 
   return {
@@ -138,25 +144,28 @@ function isTrusted(stat: StatResult, kind: 'file' | 'directory', uid: number): b
 }
 
 /**
- * Returns when a simulated fault expires, in milliseconds since the epoch. The result can be Infinity.
+ * Returns when a simulated fault expires, in milliseconds since the epoch, or undefined if the file's content
+ * leaves that unclear. The result can be Infinity.
  *
- * A line in the fault's file can override the default lifetime:
+ * One line in the file can override the default lifetime, and any other line is then a note:
  * - `until 2026-01-31T12:00:00Z`
- * - `for 30m`, counted from the file's mtime. The units are s, m and h.
+ * - `for 30m`, counted from the file's mtime
  */
-function readExpiry(content: string, mtimeMs: number): number {
-  for (const line of content.split('\n')) {
-    const untilMs = Date.parse(/^until\s+(\S+)$/.exec(line.trim())?.[1] ?? '');
-    if (!Number.isNaN(untilMs)) return untilMs;
+function readExpiry(content: string, mtimeMs: number): number | undefined {
+  const lines = content
+    .split(/[\r\n]/)
+    .map((line) => line.replace(/#.*/, '').trim())
+    .filter((line) => line !== '');
+  if (lines.length === 0) return mtimeMs + DEFAULT_LIFETIME_MS;
 
-    const span = /^for\s+(\d+)\s*([smh])\s*$/.exec(line.trim());
-    if (span?.[1] !== undefined) return mtimeMs + Number(span[1]) * toUnitMs(span[2]);
-  }
+  const [expiry, ...others] = lines
+    .map((line) => /^(for|until)\b(.*)/i.exec(line))
+    .filter((found) => found !== null);
+  if (expiry === undefined || others.length > 0) return undefined;
 
-  return mtimeMs + DEFAULT_LIFETIME_MS;
-}
+  const [, word = '', value = ''] = expiry;
+  if (word.toLowerCase() === 'until') return parseTimestamp(value.trim());
 
-function toUnitMs(unit: string | undefined): number {
-  if (unit === 'h') return 3_600_000;
-  return unit === 'm' ? 60_000 : 1_000;
+  const durationMs = parseDuration(value);
+  return durationMs === undefined ? undefined : mtimeMs + durationMs;
 }

@@ -2,6 +2,7 @@
 
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { parseDuration } from '../env/typed-times.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
 
@@ -446,25 +447,14 @@ export function isTrue(value: string | undefined): boolean {
   return value !== undefined && /^(?:true|on|yes|y|1)$/i.test(value);
 }
 
-const SECONDS_BY_UNIT: Readonly<Record<string, number>> = {
-  ms: 0.001,
-  msec: 0.001,
-  s: 1,
-  sec: 1,
-  m: 60,
-  min: 60,
-  h: 3_600,
-  hr: 3_600,
-};
-
 /**
- * Parses a duration such as `20`, `20s`, `500ms`, `1min` or `1h` into seconds, or returns undefined for any
- * other form.
+ * Parses one of Pacemaker's durations, such as `20`, `20s`, `500ms`, `1min` or `1h`, into seconds. Returns
+ * undefined for any other form, because Pacemaker knows neither days nor a sum such as `1h30m`.
  */
 export function parseSeconds(interval: string | undefined): number | undefined {
-  const [, number, unit = 's'] = /^(\d+)([a-z]+)?$/.exec(interval ?? '') ?? [];
-  const seconds = Number(number) * (SECONDS_BY_UNIT[unit] ?? Number.NaN);
-  return Number.isNaN(seconds) ? undefined : seconds;
+  const [, count, unit = 's'] = /^(\d+)([hms][a-z]*)?$/.exec(interval ?? '') ?? [];
+  const ms = Number(count) === 0 ? 0 : parseDuration(`${count}${unit}`);
+  return ms === undefined ? undefined : ms / 1_000;
 }
 
 /**

@@ -7,7 +7,6 @@ import { ok, warning } from '../../../src/check/rules/finding.ts';
 import { formatCheckReport } from '../../../src/cli/check.ts';
 import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
 import { hasPostSetupCheckPassed, mayStopRetryingPostSetupCheck } from '../../../src/cli/setup-run.ts';
-import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import { makeMachine } from '../ganeti/machine.ts';
 
@@ -162,25 +161,3 @@ test('error messages contain no control characters from the command line', async
   assert.match(answer.stderr, /'\?\[31mjason\?' is invalid/);
   assert.doesNotMatch(answer.stderr + answer.stdout, /[\x1b\x07]/);
 });
-
-test('a duration consists of days, hours, minutes and seconds, in this order', () => {
-  assert.deepEqual(
-    ['30s', '90m', '2h', '1h30m', '1d'].map(parseDuration),
-    [30_000, 5_400_000, 7_200_000, 5_400_000, 86_400_000],
-  );
-});
-
-for (const text of ['', '0h', '2', '2 h', '30m1h', '-1h', '1.5h', '2h!', '99999m']) {
-  test(`"${text}" is not a valid duration`, () => assert.equal(parseDuration(text), undefined));
-}
-
-test('a timestamp has a time zone', () => {
-  const noon = Date.UTC(2030, 0, 31, 12);
-  for (const text of ['2030-01-31T12:00Z', '2030-01-31 13:00:00+01:00', '2030-01-31T07:00-0500']) {
-    assert.equal(parseTimestamp(text), noon, text);
-  }
-});
-
-for (const text of ['2030-01-31T12:00', '12:00', 'tomorrow', '2030-13-31T12:00Z', '2030-01-31']) {
-  test(`"${text}" is not a valid timestamp`, () => assert.equal(parseTimestamp(text), undefined));
-}

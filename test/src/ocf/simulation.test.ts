@@ -45,20 +45,40 @@ for (const [content, minutes] of [
   ['for 90s\n', 1.5],
   ['for 2h', 120],
   ['a drill of the operations team\n  for 20m  \n', 20],
-  ['until tomorrow', 10],
-  ['for ever', 10],
-  ['for 5', 10],
-  ['note', 10],
+  ['for 60 min', 60],
+  ['For 60m', 60],
+  ['for 30sec', 0.5],
+  ['\ufefffor 1h30m # the drill\r\n', 90],
+  ['# a note\rfor 5m\r', 5],
+  ['# a note', 10],
   ['for 25h', 24 * 60],
   ['for 99999999999h', 24 * 60],
   [`for ${'9'.repeat(400)}s`, 24 * 60],
-  ['until +275760-09-13T00:00:00Z', 24 * 60],
+  ['until 9999-09-13T00:00:00Z', 24 * 60],
 ] as const) {
   test(`the content ${JSON.stringify(content.slice(0, 50))} keeps a file active for ${minutes} minutes`, () => {
     const machine = machineWith(FILE, content);
     assert.deepEqual(read(machine).refused, []);
     assert.equal(inForce(machine, minutes * 60_000 - 5_000), true);
     assert.equal(inForce(machine, minutes * 60_000 + 5_000), false);
+  });
+}
+
+for (const content of [
+  'until 1800',
+  'until tomorrow',
+  'until 2030-01-31T12:00',
+  'for ever',
+  'for 5',
+  'fro 60m',
+  '60m',
+  'for 5m\nfor 2h',
+  'f\0o\0r\0 \x001\0h\0',
+]) {
+  test(`the content ${JSON.stringify(content)} is refused, and simulates nothing`, () => {
+    const machine = machineWith(FILE, content);
+    assert.match(read(machine).refused.join(), /must be empty, or have one line such as "for 30m"/);
+    assert.equal(inForce(machine), false);
   });
 }
 
