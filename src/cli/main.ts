@@ -2,6 +2,7 @@
 
 import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
+import { replaceControlCharacters } from '../env/format.ts';
 import { checkCommand } from './check.ts';
 import { fenceCommand } from './fence.ts';
 import { EXIT_STATUS_HELP, FIRST_STEPS_HELP, findHelp } from './help.ts';
@@ -183,14 +184,4 @@ async function runParsedCommand(
 
   if (typeof result === 'number') return result;
   return result.kind === 'failed' ? printErrorAndReturnExitCode(io, result.message) : 0;
-}
-
-/**
- * Replaces control characters with `?`.
- *
- * The output contains names, tags and reasons that other users wrote. These must not be able to send escape
- * sequences to the terminal.
- */
-function replaceControlCharacters(text: string): string {
-  return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f]/g, '?');
 }

@@ -80,3 +80,18 @@ export function formatTable(rows: readonly (readonly string[])[]): readonly stri
       .trimEnd(),
   );
 }
+
+/**
+ * Replaces control characters with `?`, except for line breaks and tabs.
+ *
+ * Our output contains names, tags and reasons that other users wrote. These must not be able to send escape
+ * sequences to a terminal, or to reverse the direction of the text.
+ */
+export function replaceControlCharacters(text: string): string {
+  return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g, '?');
+}
+
+/** Joins the lines of a text, and replaces its control characters, so that it is one line of a log. */
+export function toOneLine(text: string): string {
+  return replaceControlCharacters(text.replace(/\s+/g, ' ').trim());
+}

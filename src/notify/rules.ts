@@ -1,7 +1,7 @@
 // Decides which notifications are due: for a failed node, a recovery, a restart, a problem, or a problem's end.
 // Problems are tracked by keys, such as `node h3` or `GNH435 db`. Each key is announced once while it lasts.
 
-import { formatTime, formatTruncatedList } from '../env/format.ts';
+import { formatTime, formatTruncatedList, replaceControlCharacters } from '../env/format.ts';
 import { type ClusterHealth, isHealthPartlyUnknown } from '../health/rules/health.ts';
 import { isInstanceDown, isInstanceUnavailable } from '../health/rules/instances.ts';
 import { formatProblemTitle, mergeSameProblemAcrossNodes, summarizeInstances } from '../health/texts.ts';
@@ -260,14 +260,14 @@ function formatSubjectPrefix({
   return `[${severity.toUpperCase()}] ${cluster}: `;
 }
 
-/** Turns a draft into a message for all receivers, with its texts reduced to printable ASCII. */
+/** Turns a draft into a message for all receivers, without control characters. */
 export function buildNotificationFromDraft(
   draft: Draft,
   { nowMs, cluster, receivers }: Pick<NotificationDecisionFacts, 'nowMs' | 'cluster' | 'receivers'>,
 ): NotificationRecord {
-  // Replace unprintable characters, because the texts contain user-supplied names and reasons that could
-  // otherwise inject a mail header.
-  const clean = (text: string): string => text.replaceAll(/[^\n -~]/g, '?');
+  // The texts contain names and reasons from users. A control character could inject a mail header, and a
+  // shortened text may end in half a character. The webhook's script reserves tabs for itself.
+  const clean = (text: string): string => replaceControlCharacters(text.toWellFormed()).replaceAll('\t', ' ');
   const { severity = 'ok' } = draft;
 
   return {

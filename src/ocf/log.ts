@@ -2,6 +2,7 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env, LogLevel } from '../env/env.ts';
+import { toOneLine } from '../env/format.ts';
 
 interface BufferedLine {
   readonly level: LogLevel;
@@ -44,7 +45,7 @@ export function createBufferedLog(stderr: StandardError): BufferedLog {
 
   return {
     log: (level, message) => {
-      lines.push({ level, message: message.replace(/\s*\n\s*/g, ' ') });
+      lines.push({ level, message: toOneLine(message) });
     },
     flush: async (env, tag) => {
       const wanted = lines.splice(0).filter(({ level }) => level !== 'debug' || isDebugEnabled(env));

@@ -1,5 +1,6 @@
 // The type in which every part of ganeti-ha reports a problem.
 
+import { toOneLine } from '../env/format.ts';
 import { Reason, type ReasonCode } from './codes.ts';
 import { DEFAULT_REMEDIES } from './remedies.ts';
 import { formatRemedy, formatWithRemedy, type Remedy, transformRemedyTexts } from './remedy.ts';
@@ -99,8 +100,4 @@ export function formatProblem(problem: Problem): string {
 /** Returns a suffix such as ` (also: GNH204, GNH312)`, or an empty string if there are no codes. */
 export function formatAdditionalReasonCodes(codes: readonly ReasonCode[]): string {
   return codes.length === 0 ? '' : ` (also: ${codes.join(', ')})`;
-}
-
-function toOneLine(text: string): string {
-  return text.replace(/\s+/g, ' ').trim();
 }
