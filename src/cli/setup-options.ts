@@ -112,15 +112,24 @@ function addSetting(text: string, before: ConfigFileEdits = {}): ConfigFileEdits
   if (unknown !== undefined) throw new InvalidArgumentError(`${key}: ${unknown}`);
 
   const earlier = key.endsWith('+') ? (before[key] ?? []) : [];
-  return { ...before, [key]: isList ? [...earlier, ...value.split(',').filter(Boolean)] : value };
+  return { ...before, [key]: isList ? [...earlier, ...splitList(value)] : value };
+}
+
+function splitList(list: string): readonly string[] {
+  return list
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
 }
 
 function addBmcs(list: string, before: ConfigFileEdits = {}): ConfigFileEdits {
+  if (list.trim() === '') throw new InvalidArgumentError('Expected NODE=ADDRESS, or a network.');
+
   const toSetting = (item: string): string =>
     /^[\d.]+\/\d+$/.test(item)
       ? `${toFenceDeviceConfigKey(0, 'network')}=${item}`
       : toFenceDeviceConfigKey(0, 'nodes', item);
-  return list.split(',').reduce((edits, item) => addSetting(toSetting(item), edits), before);
+  return splitList(list).reduce((edits, item) => addSetting(toSetting(item), edits), before);
 }
 
 /** Returns who runs setup. A dry run counts as a script, because it must predict what `--yes` does. */

@@ -121,7 +121,7 @@ export interface Files {
    */
   read(path: string, maxBytes?: number): FileReadResult;
   /** Reads a binary file, such as a key or Corosync's ring ID, and returns its bytes as base64. */
-  readBase64(path: string): FileReadResult;
+  readBase64(path: string, maxBytes?: number): FileReadResult;
   stat(path: string): StatResult;
   /** Like `stat`, but does not follow a symbolic link. */
   lstat(path: string): StatResult;

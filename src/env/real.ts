@@ -49,7 +49,7 @@ export function createRealFiles(root: string): Files {
   const belowRoot = (path: string): string => root + path;
   return {
     read: (path, maxBytes) => readAs(belowRoot(path), 'utf8', maxBytes),
-    readBase64: (path) => readAs(belowRoot(path), 'base64'),
+    readBase64: (path, maxBytes) => readAs(belowRoot(path), 'base64', maxBytes),
     stat: (path) => statWith(fs.statSync, belowRoot(path)),
     lstat: (path) => statWith(fs.lstatSync, belowRoot(path)),
     readLink: (path) => {

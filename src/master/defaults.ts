@@ -39,20 +39,20 @@ export function addGanetiDefaultsBlock(env: Env): Attempt {
     return DONE;
   }
 
-  // Refuse a symlink or another user's file, because the write would replace it with a plain file owned by
-  // root.
+  // Refuse a symlink or another user's file, which probably belongs to a configuration tool.
   const stat = env.files.lstat(GANETI_DEFAULTS_FILE);
-  const isOwnFile = stat.kind === 'file' && stat.uid === env.host.uid;
-  if (stat.kind !== 'missing' && !isOwnFile) {
+  if (stat.kind === 'missing') return env.files.write(GANETI_DEFAULTS_FILE, GANETI_DEFAULTS_BLOCK, 0o644);
+  if (stat.kind !== 'file' || stat.uid !== env.host.uid) {
     return failure(`${GANETI_DEFAULTS_FILE} is not a regular file owned by root`);
   }
 
+  // On a full disk, a part of the block could be written, and daemon-util would then fail.
+  const writable = env.files.checkWritable('/etc/default');
+  if (writable.kind === 'failed') return writable;
+
+  // Appending leaves the bytes of the other lines alone, whatever their encoding.
   const newline = before === '' || before.endsWith('\n') ? '' : '\n';
-  return env.files.write(
-    GANETI_DEFAULTS_FILE,
-    before + newline + GANETI_DEFAULTS_BLOCK,
-    isOwnFile ? stat.mode : 0o644,
-  );
+  return env.files.append(GANETI_DEFAULTS_FILE, newline + GANETI_DEFAULTS_BLOCK);
 }
 
 /** Restores our block in /etc/default/ganeti, as after a Ganeti upgrade. Returns a problem if that fails. */

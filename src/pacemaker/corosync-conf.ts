@@ -15,14 +15,14 @@ export const COROSYNC_CONF_FILE = '/etc/corosync/corosync.conf';
 
 /**
  * The first line of a corosync.conf that `gnt-ha setup` wrote. Later runs of setup edit the file only if it
- * begins with this line.
+ * has this line, which may have moved.
  */
 export const WRITTEN_BY_SETUP_HEADER =
   '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
 
 /** Whether `gnt-ha setup` wrote this text of corosync.conf. */
 export function isWrittenBySetup(conf: string | undefined): boolean {
-  return conf?.startsWith(WRITTEN_BY_SETUP_HEADER) === true;
+  return conf?.includes(WRITTEN_BY_SETUP_HEADER) === true;
 }
 
 /** The settings that decide which partition has quorum. */

@@ -1,6 +1,16 @@
 // Parses and edits the configuration file. Load this module with `await import()`: the YAML library is large.
 
-import { type Document, isCollection, isMap, isNode, isScalar, isSeq, parseDocument } from 'yaml';
+import {
+  type Document,
+  isAlias,
+  isCollection,
+  isMap,
+  isNode,
+  isScalar,
+  isSeq,
+  LineCounter,
+  parseDocument,
+} from 'yaml';
 import { describeValidValues, isValidValue } from '../cluster/rules/setting-tags.ts';
 import {
   type ConfigKeyRule,
@@ -19,27 +29,72 @@ import {
 
 /**
  * The YAML parser options that read every value as a string. Without them, a plug named `010` would become a
- * number, and a user named `null` would become null.
+ * number, and a user named `null` would become null. `FileReader` looks for duplicate keys itself, because
+ * the library's search takes quadratic time.
  */
-const AS_TEXT = { schema: 'failsafe', prettyErrors: false } as const;
+const AS_TEXT = { schema: 'failsafe', prettyErrors: false, uniqueKeys: false } as const;
 
-const DUPLICATE = 'this key appears earlier in the file. Merge the two entries';
+/** The limit for the entries of one list or map. Each node name is compared with all others. */
+const MAX_ENTRIES = 1_000;
+
+/** The number of mistakes after which the rest of the file is not read. */
+const MAX_MISTAKES = 20;
+
+/** The characters that an editor or a web page puts in unnoticed, and that YAML would take for text. */
+const STRAY_CHARACTERS = [
+  [
+    /\r(?!$)|[\u0085\u2028\u2029]/u,
+    'has a line end other than LF or CRLF. Save the file with Unix line ends',
+  ],
+  [/^[^#]*?(?! )[\p{Zs}\p{Cf}]/u, 'has a no-break space or an invisible character. Type the line again'],
+  [/^[^#]*?[\u2018-\u201f\u00ab\u00bb]/u, 'has a typographic quote. Use " or no quotes'],
+] as const;
+
+const SEVERAL_DOCUMENTS = 'begins a second YAML document. Remove the line with --- or ...';
 
 /** Parses the configuration file, and validates its syntax, keys and values against the schema. */
 export function parseConfigFile(text: string): Pick<FileReader, 'entries' | 'mistakes' | 'lines'> {
-  const document = parseDocument(text, AS_TEXT);
-  const reader = new FileReader(text);
+  const lineCounter = new LineCounter();
+  const document = parseDocument(text, { ...AS_TEXT, lineCounter });
+  const reader = new FileReader(lineCounter);
 
-  const [error] = [...document.errors, ...document.warnings];
-  reader.noteLine('', error?.pos[0]);
-  if (error === undefined) {
+  const mistake = findStrayCharacter(text) ?? findSyntaxError(document, lineCounter);
+  reader.lines.set('', mistake?.line ?? 1);
+  if (mistake === undefined) {
     reader.readGroup('', document.contents);
   } else {
-    reader.mistakes.push(toConfigMistake(error.code === 'DUPLICATE_KEY' ? DUPLICATE : error.message, ''));
+    reader.mistakes.push(toConfigMistake(mistake.message, ''));
   }
 
   return reader;
 }
+
+interface LineMistake {
+  readonly line: number;
+  readonly message: string;
+}
+
+function findStrayCharacter(text: string): LineMistake | undefined {
+  const lines = text.replace(/^\ufeff/, '').split('\n');
+
+  for (const [index, line] of lines.entries()) {
+    const [, message] = STRAY_CHARACTERS.find(([pattern]) => pattern.test(line)) ?? [];
+    if (message !== undefined) return { line: index + 1, message };
+  }
+  return undefined;
+}
+
+function findSyntaxError({ errors, warnings }: Document, lineCounter: LineCounter): LineMistake | undefined {
+  const error = errors[0] ?? warnings[0];
+  if (error === undefined) return undefined;
+
+  const hint = /IMPLICIT_KEY|BAD_INDENT/.test(error.code) ? INDENTATION_HINT : '';
+  const message = error.code === 'MULTIPLE_DOCS' ? SEVERAL_DOCUMENTS : error.message + hint;
+  return { line: lineCounter.linePos(error.pos[0]).line, message };
+}
+
+const INDENTATION_HINT =
+  '. Check the indentation here and in the next line, and that a blank follows each colon';
 
 /** An item of a YAML list, or a pair of a YAML map. */
 interface YamlChild {
@@ -59,24 +114,26 @@ class FileReader {
    * with a syntax error, or to line 1 if the syntax is valid.
    */
   readonly lines = new Map<string, number>();
-  readonly #text: string;
+  readonly #lineCounter: LineCounter;
 
-  constructor(text: string) {
-    this.#text = text;
+  constructor(lineCounter: LineCounter) {
+    this.#lineCounter = lineCounter;
   }
 
-  noteLine(key: string, offset = 0): void {
-    this.lines.set(key, this.#text.slice(0, offset).split('\n').length);
+  #refuse(message: string, key: string): void {
+    if (this.mistakes.length < MAX_MISTAKES) this.mistakes.push(toConfigMistake(message, key));
   }
 
   /** Reads the keys of a nested YAML map into `entries`, or into `device` if the map is a fence device. */
   readGroup(group: string, map: unknown, device?: object): void {
     for (const { name, key, node } of this.#listChildren(group, map, 'KEY: VALUE')) {
+      if (this.mistakes.length >= MAX_MISTAKES) return;
+
       const rule = VALIDATION_RULE_BY_CONFIG_KEY.get(key);
       const keyError = name.includes('.') ? 'must be indented below its group' : explainUnknownKey(key);
 
       if (keyError !== undefined) {
-        this.mistakes.push(toConfigMistake(keyError, key));
+        this.#refuse(keyError, key);
       } else if (key === FENCE_DEVICES_KEY) {
         this.#readDevices(node);
       } else if (rule === undefined) {
@@ -92,10 +149,10 @@ class FileReader {
   #readDevices(list: unknown): void {
     const items = this.#listChildren(FENCE_DEVICES_KEY, list, '- agent: AGENT');
     if (items.length > MAX_FENCE_DEVICES) {
-      this.mistakes.push(toConfigMistake(`can list at most ${MAX_FENCE_DEVICES} devices`, FENCE_DEVICES_KEY));
+      this.#refuse(`can list at most ${MAX_FENCE_DEVICES} devices`, FENCE_DEVICES_KEY);
     }
 
-    for (const { key, node } of items) {
+    for (const { key, node } of items.slice(0, MAX_FENCE_DEVICES)) {
       const device = {};
       this.entries.devices.push(device);
       this.readGroup(key, node, device);
@@ -117,10 +174,20 @@ class FileReader {
     const written = isScalar(node) ? String(node.value ?? '') : '';
     const text = 'pattern' in rule ? written : normalizeBoolean(written);
 
-    if (/\p{Cc}/u.test(text) || !isValidValue(rule, text)) {
-      this.mistakes.push(toConfigMistake(`must be ${describeValidValues(rule)}`, key));
+    if (isAlias(node)) {
+      this.#refuse(ALIAS, key);
+    } else if (isScalar(node) && node.type === 'PLAIN' && this.#spansLines(node.range)) {
+      this.#refuse('continues in the next line. Check the indentation of that line', key);
+    } else if (/\p{Cc}/u.test(text) || !isValidValue(rule, text)) {
+      const isEmpty = text === '' && !isCollection(node);
+      this.#refuse(`must be ${describeValidValues(rule)}${isEmpty ? ', but is empty' : ''}`, key);
     }
     return text;
+  }
+
+  #spansLines(range: readonly number[] | null | undefined): boolean {
+    const [start = 0, end = 0] = range ?? [];
+    return this.#lineCounter.linePos(start).line !== this.#lineCounter.linePos(end).line;
   }
 
   /**
@@ -130,11 +197,20 @@ class FileReader {
    * @param form The expected form of each line, for the error message. A leading dash means a list.
    */
   #listChildren(parent: string, collection: unknown, form: string): readonly YamlChild[] {
+    const names = new Set<string>();
     const toChild = (name: string, start: unknown, node: unknown): YamlChild => {
       const key = parent === '' ? name : `${parent}.${name}`;
-      this.noteLine(key, isNode(start) ? start.range?.[0] : 0);
+      if (names.has(name)) this.#refuse('this key appears earlier in the file. Merge the two entries', key);
+
+      names.add(name);
+      this.lines.set(key, this.#lineCounter.linePos((isNode(start) && start.range?.[0]) || 0).line);
       return { name, key, node };
     };
+
+    if (isCollection(collection) && collection.items.length > MAX_ENTRIES) {
+      this.#refuse(`has more than ${MAX_ENTRIES} entries`, parent);
+      return [];
+    }
 
     const isList = form.startsWith('-');
     if (isList && isSeq(collection)) {
@@ -146,15 +222,18 @@ class FileReader {
 
     const isEmpty = collection === null || (isScalar(collection) && !collection.value);
     if (!isEmpty) {
-      this.mistakes.push(toConfigMistake(`must contain lines of the form "${form}"`, parent));
+      this.#refuse(isAlias(collection) ? ALIAS : `must contain lines of the form "${form}"`, parent);
     }
     return [];
   }
 }
 
-/** Converts True, False, yes and no, which are common in files from Ansible, to true and false. */
+const ALIAS =
+  'is a YAML alias, which setup does not support. Repeat the value, or quote it if it begins with *';
+
+/** Converts True, False, yes, no, on and off, which are common in files from Ansible, to true and false. */
 function normalizeBoolean(text: string): string {
-  return text.replace(/^(?:true|yes)$/i, 'true').replace(/^(?:false|no)$/i, 'false');
+  return text.replace(/^(?:true|yes|on)$/i, 'true').replace(/^(?:false|no|off)$/i, 'false');
 }
 
 /**

@@ -5,6 +5,7 @@ import { type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { hashText, hashTrimmedText } from '../env/hash.ts';
 import { SETUP_EXAMPLE_FILE, SETUP_YAML_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
+import { readTypedFile } from '../env/typed-file.ts';
 import { DISTRIBUTED_FILE_PATH_PATTERN, isSetupFileEdited, type SetupRecord } from '../state/setup-record.ts';
 import { readConfigAndSecretsFrom } from './observe.ts';
 import { planConfigEditsForRemovedNodes } from './rules/config-differences.ts';
@@ -19,9 +20,10 @@ import {
   toConfigMistake,
 } from './rules/config-values.ts';
 import type { SetupFacts } from './rules/facts.ts';
-import { DEVICE_SECRET_FILES, listBmcPasswordFiles, parseOptionsFile } from './rules/fence-devices.ts';
+import { DEVICE_SECRET_FILES, listBmcPasswordFiles } from './rules/fence-devices.ts';
+import { parseOptionsFile } from './rules/options-file.ts';
 import { keepSwitchedOff } from './rules/rearming.ts';
-import { isNotificationTarget } from './rules/receivers.ts';
+import { findWebhookMistake } from './rules/receivers.ts';
 import {
   buildSetupRunRecord,
   chooseNodeWithNewestFiles,
@@ -95,6 +97,8 @@ export async function loadSettings(
     return failure(before.mistakes.map(explainWith(before.lines, {})).join('\n'));
   }
 
+  if (isEmptiedByAccident(stored, before.entries, caller)) return failure(NO_SETTINGS);
+
   const nodes = facts.nodes.map(({ name }) => name);
   const { given, urls } = prepareEdits(options, before.entries, nodes);
   const adoption =
@@ -124,6 +128,24 @@ export async function loadSettings(
   const record = buildSetupRunRecord(previous, copies, { optionNames, tags }, run);
   return { ...common, copies, record, changed: listChanged(stored, copies) };
 }
+
+/**
+ * Whether the configuration file has lost its content, as after a full disk or a failed template. Applying it
+ * would remove the repair policy and all receivers.
+ */
+function isEmptiedByAccident(
+  { texts, record }: StoredSetup,
+  { devices, ...values }: ConfigFileValues,
+  caller: SetupCaller,
+): boolean {
+  if (caller === 'hook') return false;
+  if (devices.length > 0 || Object.values(values).some((value) => value.length > 0)) return false;
+
+  const text = texts.get(SETUP_YAML_FILE) ?? NEW_FILE;
+  return record === undefined ? text.trim() === '' : isSetupFileEdited(hashTrimmedText(text), record);
+}
+
+const NO_SETTINGS = `${SETUP_YAML_FILE} is missing or has no settings. Restore it, for example from another node. To use only defaults, write the one line "mode: observe" or "mode: armed"`;
 
 /** Reads the files of the last setup from the node that has the newest ones. */
 async function readStored(env: Env, facts: SetupFacts, isForHook: boolean): Promise<Result<StoredSetup>> {
@@ -176,9 +198,9 @@ function prepareEdits(
 ): PreparedEdits {
   const urls = new Map<string, string>();
   const hide = (target: string): string => {
-    if (!isNotificationTarget(target) || target.startsWith('mailto:')) return target;
+    if (!/^https?:/i.test(target)) return target;
 
-    const host = URL.parse(target)?.hostname.replaceAll(/[^\w.-]/g, '');
+    const host = URL.parse(target)?.hostname.replaceAll(/[^\w.-]/g, '') ?? '';
     const path = `${WEBHOOK_FILE_PREFIX}${host}-${hashText(target).slice(0, 8)}`;
     urls.set(path, target);
     return `${IN_FILE}${path}`;
@@ -206,7 +228,9 @@ export function listNotificationTargets({ entries, copies }: SetupSettings): rea
   return (entries[RECEIVERS] ?? []).map((target) => (target.startsWith(IN_FILE) ? read(target) : target));
 }
 
-function toCopy(source: string, content: string): DistributedFile {
+/** Describes a file to distribute. A secret is stored as it is tested: without the white space around it. */
+function toCopy(source: string, text: string): DistributedFile {
+  const content = source === SETUP_YAML_FILE ? text : `${text.trim()}\n`;
   return { source, content, hash: hashTrimmedText(content) };
 }
 
@@ -294,15 +318,16 @@ function readSecrets(
     const secret = readSecret(env, source, input.given, known);
     if (secret.kind === 'failed') return toConfigMistake(secret.message, key);
 
-    const text = secret.value.trim();
+    const text = secret.value;
     const message = findContentMistake(key, text);
-    if (message !== undefined) return toConfigMistake(`${source} ${message}`, key);
+    const subject = known.urls.has(source) ? 'the option' : source;
+    if (message !== undefined) return toConfigMistake(`${subject} ${message}`, key);
 
     const other = copies.get(path);
     if (other !== undefined && other.source !== source) {
       return toConfigMistake('Two different password files are given for the same address', key);
     }
-    copies.set(path, toCopy(source, `${text}\n`));
+    copies.set(path, toCopy(source, text));
   }
 
   return { kind: 'ok', value: new Map([...keepUnnamedPasswords(input.entries, known), ...copies]) };
@@ -329,7 +354,9 @@ function readSecret(
 
   // After a master failover, this node's source file may be older than the secret in use, and must not
   // silently replace it.
-  const read = files.read(source);
+  const read = readTypedFile(files, source);
+  if (read.kind === 'unreadable') return failure(read.message);
+
   const isOlder = read.kind === 'ok' && read.mtimeMs < (record?.timeMs ?? 0);
   const isOutdated = isOlder && applied !== undefined && hashTrimmedText(read.value) !== applied.hash;
 
@@ -340,7 +367,9 @@ function readSecret(
   }
 
   const text = (isOutdated ? undefined : read.value) ?? texts.get(copyPath);
-  return text === undefined ? failure(`${source} cannot be read`) : { kind: 'ok', value: text };
+  return text === undefined
+    ? failure(`${source} cannot be read, because it does not exist`)
+    : { kind: 'ok', value: text };
 }
 
 /**
@@ -362,14 +391,20 @@ function keepUnnamedPasswords(
   return new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
 }
 
-function findContentMistake(key: string, text: string): string | undefined {
-  if (key.startsWith(RECEIVERS)) {
-    return isNotificationTarget(text) ? undefined : 'must have one URL, without quotes';
-  }
+/** A password is passed in the environment, whose size is limited. */
+const MAX_PASSWORD_LENGTH = 4_096;
+
+function findContentMistake(key: string, content: string): string | undefined {
+  const text = content.trim();
+  if (text === '') return 'is empty';
+  if (key.startsWith(RECEIVERS)) return findWebhookMistake(text);
   if (key.endsWith('.options-file')) {
-    return parseOptionsFile(text) === undefined ? 'must have lines of the form NAME=VALUE' : undefined;
+    const options = parseOptionsFile(content);
+    return options.kind === 'failed' ? options.message : undefined;
   }
-  return /\p{Cc}/u.test(text) ? 'has a line break or a control character' : undefined;
+
+  if (/\p{Cc}/u.test(text)) return 'has a line break or a control character. It must hold only the password';
+  return text.length > MAX_PASSWORD_LENGTH ? `has more than ${MAX_PASSWORD_LENGTH} characters` : undefined;
 }
 
 /**
@@ -381,7 +416,7 @@ function findContentMistake(key: string, text: string): string | undefined {
 function listOptionNames(copies: DistributedFiles, versions: readonly ConfigFileValues[]): readonly string[] {
   const options = [
     ...versions.flatMap(({ devices }) => devices.map((device) => device.options)),
-    ...DEVICE_SECRET_FILES.map(({ options: path }) => parseOptionsFile(copies.get(path)?.content)),
+    ...DEVICE_SECRET_FILES.map(({ options: path }) => parseOptionsFile(copies.get(path)?.content).value),
   ];
   return options.flatMap((pairs) => Object.keys(pairs ?? {}));
 }

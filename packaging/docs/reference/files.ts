@@ -191,6 +191,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['Temporary network blocks.', paths.FIREWALLED_NODED_ADDRESSES_FILE, paths.SHUN_ROUTES_FILE],
     ['Recent failures and notifications while `/var/lib` is full.', paths.FALLBACK_LOGBOOK_FILE],
     ['Diagnose scripts that could not be killed.', paths.UNKILLABLE_SCRIPTS_DIR],
+    ['The text that setup lets Corosync test.', paths.COROSYNC_TRIAL_FILE],
     [
       'Locks.',
       paths.NODE_PASS_LOCK_FILE,

@@ -146,6 +146,9 @@ const KNOWN = [...VALIDATION_RULE_BY_CONFIG_KEY.keys()].flatMap((key) =>
   key.split('.').map((_, index, words) => words.slice(0, index + 1).join('.')),
 );
 
+/** No valid key is nearly as long, and the comparison of a huge key would be slow. */
+const MAX_COMPARED_LENGTH = 100;
+
 /** Returns an error message with the most similar key, or undefined if the key is valid. */
 export function explainUnknownKey(key: string): string | undefined {
   const parent = splitConfigKey(key).slice(0, -1).join('.');
@@ -154,13 +157,17 @@ export function explainUnknownKey(key: string): string | undefined {
   const indexed = key.replace(/^fencing\.devices\.(?=\D)/, `${FENCE_DEVICES_KEY}.0.`);
   if (indexed !== key && !explainUnknownKey(indexed)) return `unknown key (did you mean ${indexed}?)`;
 
+  if (/:|\s/.test(key)) return 'unknown key (write KEY: VALUE, with a blank after the colon)';
+
   // Also compare the keys without their sections, so that `fencing.token` suggests `corosync.token`. A wrong
   // section counts as one typo.
-  const distanceTo = (known: string): number =>
-    Math.min(countEdits(key, known), 1 + countEdits(key.replace(/.*\./, ''), known.replace(/.*\./, '')));
-  const [nearest = ''] = KNOWN.toSorted((left, right) => distanceTo(left) - distanceTo(right));
+  const typed = key.slice(0, MAX_COMPARED_LENGTH).toLowerCase();
+  const distances = KNOWN.map((known) =>
+    Math.min(countEdits(typed, known), 1 + countEdits(typed.replace(/.*\./, ''), known.replace(/.*\./, ''))),
+  );
+  const least = Math.min(...distances);
 
-  const hint = distanceTo(nearest) <= 2 ? `did you mean ${nearest}?` : `see ${SETUP_EXAMPLE_FILE}`;
+  const hint = least <= 2 ? `did you mean ${KNOWN[distances.indexOf(least)]}?` : `see ${SETUP_EXAMPLE_FILE}`;
   return `unknown key (${hint})`;
 }
 

@@ -56,12 +56,17 @@ export function findMapKeyMatchingNodeName(
   node: string,
   nodes: readonly string[],
 ): string | undefined {
-  const keys = Object.keys(pairs ?? {});
+  // All spellings of a name begin alike.
+  const start = node.replace(/\..*/s, '').toLowerCase();
+  const keys = Object.keys(pairs ?? {}).filter(
+    (key) => key.slice(0, start.length).toLowerCase() === start && (key[start.length] ?? '.') === '.',
+  );
   const full = [...keys, node].filter((name) => name.includes('.') && resolveName(name, nodes) === undefined);
-  const toName = (key: string): string =>
-    resolveName(key, nodes) ?? resolveName(key, [...new Set(full)]) ?? key;
+  const distinct = [...new Set(full)];
+  const toName = (key: string): string => resolveName(key, nodes) ?? resolveName(key, distinct) ?? key;
 
-  return keys.find((key) => toName(key) === toName(node));
+  const wanted = toName(node);
+  return keys.find((key) => toName(key) === wanted);
 }
 
 /** A fence device setting for a single node: its address, user name or password file. */

@@ -195,6 +195,20 @@ export function explainUnusableCorosyncConf(conf: string, tokenMs: number | unde
     : `corosync.conf has consensus: ${consensus}, which would not follow corosync.token. Delete that line on the master`;
 }
 
+/** Returns a mistake that `corosync -t` does not report, although Corosync would not work as intended. */
+export function findMistakeThatCorosyncAccepts(conf: string): string | undefined {
+  const items = parseConf(conf);
+
+  const [commented] = listSettings(items).find(([, value]) => /\s#/.test(value)) ?? [];
+  if (commented !== undefined) {
+    return `Corosync takes the comment after ${commented} for a part of the value. Move it to a line of its own`;
+  }
+
+  return readConfValue(items, 'quorum.provider') === 'corosync_votequorum'
+    ? undefined
+    : 'it has no section "quorum" with "provider: corosync_votequorum", so the cluster would have no quorum. Check its braces';
+}
+
 /**
  * Whether two corosync.conf files differ in anything but their members. If so, copying one file over the
  * other would lose a setting.

@@ -32,6 +32,7 @@ import {
 } from './config-values.ts';
 import { planCorosyncConf } from './corosync.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
+import { parseOptionsFile } from './options-file.ts';
 import { isConfiguredAsRemote, isNameOfNode, toPacemakerName } from './remote.ts';
 import type { DistributedFiles } from './shared-files.ts';
 import { hasQuorumDevice } from './watchdog.ts';
@@ -91,13 +92,6 @@ export function listDevicePasswordFiles(device: FenceDevice): readonly string[] 
   if (!needsPasswordFile(device)) return [];
   if (device.cord !== undefined) return [SECOND_FENCE_PASSWORD_FILE];
   return [...listBmcPasswordFiles(formatAddress(device.options)), BMC_PASSWORD_FILE];
-}
-
-/** Parses lines of the form NAME=VALUE, skipping comments. Returns undefined if any line has another form. */
-export function parseOptionsFile(text = ''): ConfigStringMap | undefined {
-  const lines = text.split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
-  const pairs = lines.map((line) => /^(\w+)=(.*)$/s.exec(line)?.slice(1));
-  return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
 }
 
 /**
@@ -208,7 +202,7 @@ export function planFenceDeviceResources(
   const entry = entries.devices[index];
   if (entry === undefined) return EMPTY_FENCE_DEVICE_PLAN;
 
-  const secretOptions = parseOptionsFile(copies.get(DEVICE_SECRET_FILES[index].options)?.content) ?? {};
+  const secretOptions = parseOptionsFile(copies.get(DEVICE_SECRET_FILES[index].options)?.content).value ?? {};
   const error = findAgentMistake(entry, index) ?? findOptionMistake(entry, index, secretOptions);
   if (error !== undefined) return error;
 

@@ -10,6 +10,7 @@ import {
 } from '../../cluster/rules/hosts-file.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
+import { buildLineEditCommand } from './line-edits.ts';
 import { planCommandOnNodes } from './remote.ts';
 
 type HostsLine = Pick<HostsEntry, 'address' | 'names'>;
@@ -128,20 +129,8 @@ function joinLines(changes: readonly { readonly lines: readonly string[] }[]): r
   return [...new Set(changes.flatMap(({ lines }) => lines))];
 }
 
-/**
- * Returns the shell command that atomically replaces setup's lines in /etc/hosts. The command filters the
- * node's current file, so it preserves edits that were made after setup read the file.
- */
+/** Returns the shell command that replaces setup's lines in /etc/hosts. */
 function toCommand(lines: readonly string[]): string {
-  const quoted = lines.map((line) => `"${line} ${SETUP_LINE_MARKER}"`).join(' ');
-
-  return [
-    `file=$(readlink -f ${HOSTS_FILE})`,
-    'new="$file.gnt-ha"',
-    'cp -a "$file" "$new"',
-    `awk "!/ ${SETUP_LINE_MARKER}$/" "$file" >"$new"`,
-    ...(lines.length === 0 ? [] : [`printf "%s\\n" ${quoted} >>"$new"`]),
-    'sync "$new"',
-    'mv "$new" "$file"',
-  ].join(' && ');
+  const append = lines.map((line) => `${line} ${SETUP_LINE_MARKER}`);
+  return buildLineEditCommand(HOSTS_FILE, { remove: ` ${SETUP_LINE_MARKER}$`, append });
 }

@@ -3,7 +3,11 @@
 import { DOCS_DIR } from '../../env/paths.ts';
 import { redactCibSecrets } from '../../fencing/rules.ts';
 import { isSameNode } from '../../ganeti/names.ts';
-import { COROSYNC_CONF_FILE, isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
+import {
+  COROSYNC_CONF_FILE,
+  isWrittenBySetup,
+  WRITTEN_BY_SETUP_HEADER,
+} from '../../pacemaker/corosync-conf.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import {
   doCorosyncConfsDiffer,
@@ -295,6 +299,11 @@ export function findSetupObstacle(facts: SetupFacts): string | undefined {
 
   const member = online.find(({ report }) => isOwnCluster(report));
   if (member !== undefined && !isOwnCluster(masterReport)) {
+    const isInSameCluster = masterReport.members.some((name) => isNameOfNode(name, member));
+    if (isInSameCluster) {
+      return `${COROSYNC_CONF_FILE} on ${self} is missing, or lacks the line "${WRITTEN_BY_SETUP_HEADER}" Restore it from ${member.name}`;
+    }
+
     return formatWithRemedy(
       `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there`,
       advise('Run', 'gnt-cluster master-failover', member.name),
@@ -420,6 +429,9 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
   return { steps, last: planWaitForQdevice(clients), isRestart };
 }
 
+/** The test of the very file that is copied. Somebody may have edited it since the plan was made. */
+const TEST_CONF = { text: `test ${COROSYNC_CONF_FILE}`, program: 'corosync', args: ['-t'] };
+
 const RELOAD = { text: 'reload the Corosync configuration', program: 'corosync-cfgtool', args: ['-R'] };
 
 /**
@@ -458,6 +470,7 @@ function planFiles(
   if (isMasterStale) {
     steps.push({ text: `write ${COROSYNC_CONF_FILE}`, file: COROSYNC_CONF_FILE, content: conf });
   }
+  if (stale.length > 0) steps.push(TEST_CONF);
   steps.push(...planCopyToNodes(others, COROSYNC_KEY_FILE), ...planCopyToNodes(others, COROSYNC_CONF_FILE));
 
   return steps;

@@ -12,11 +12,17 @@ const MAIL = /^mailto:(\w[\w.+-]*(?:@[\w.-]+)?)$/;
 /**
  * Matches a webhook URL without quotes or backslashes, which is safe in a script and in curl's configuration.
  */
-const WEBHOOK = /^https?:\/\/(?:[^/@'"\\]*@)?([\w.:[\]-]+)(?:[/?][\w.~:/?#@!$&()*+,;=%-]*)?$/;
+const WEBHOOK = /^https?:\/\/(?:[^/@'"\\]*@)?([\w.:[\]-]+)(?:[/?][\w.~:/?#@!$&()*+,;=%[\]-]*)?$/;
 
-/** Whether the text is a valid `mailto:` address or webhook URL. */
-export function isNotificationTarget(text: string): boolean {
-  return /^[!-~]+$/.test(text) && (MAIL.test(text) || WEBHOOK.test(text));
+/** Returns why the content of a webhook's file cannot be used. The message does not quote the secret URL. */
+export function findWebhookMistake(text: string): string | undefined {
+  const isValid = /^[!-~]+$/.test(text) && (MAIL.test(text) || WEBHOOK.test(text));
+  if (isValid) return undefined;
+
+  if (/[\r\n]/.test(text)) return 'has several lines. It must hold only the URL';
+  return /^https?:\/\//.test(text)
+    ? 'has a character that a URL must not contain, such as a blank, a quote or a brace. Percent-encode it'
+    : 'must have one URL that begins with https:// or http://, without quotes';
 }
 
 interface ReceiverTarget {

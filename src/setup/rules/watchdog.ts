@@ -7,6 +7,7 @@ import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
 import { readMembersIfWrittenBySetup } from './corosync.ts';
 import type { DaemonReconfigurationPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
+import { buildLineEditCommand } from './line-edits.ts';
 import { findMasterHostReport, planCommandOnNodes, toPacemakerName } from './remote.ts';
 import { planClusterPropertyChange } from './services.ts';
 
@@ -170,8 +171,7 @@ export function planSbd(
   const wait = computeWatchdogWaitSeconds(facts, conf);
   const short = members.filter(({ report }) => (report?.sbd.timeoutSeconds ?? 0) < timeout);
 
-  const line = 'SBD_WATCHDOG_TIMEOUT=';
-  const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS_FILE} && echo ${line}${timeout} >>${SBD_SETTINGS_FILE}`;
+  const write = buildSbdSettingCommand('SBD_WATCHDOG_TIMEOUT', `${timeout}`);
   const raise: SetupStep = planClusterPropertyChange(
     'raise the watchdog timeout in Pacemaker',
     WATCHDOG_TIMEOUT_PROPERTY,
@@ -194,6 +194,12 @@ export function planSbd(
   };
 }
 
+/** Returns the command that sets a variable of sbd. Pacemaker's scripts source that file, so a shell judges it. */
+function buildSbdSettingCommand(name: string, value: string): string {
+  const edit = { remove: `^[ \\t]*${name}=`, append: [`${name}=${value}`], judge: 'sh -n' };
+  return buildLineEditCommand(SBD_SETTINGS_FILE, edit);
+}
+
 /**
  * Plans the step that adds the node's name in Pacemaker to the options of sbd.
  *
@@ -203,8 +209,7 @@ export function planSbd(
 function planSbdNodeName(node: SetupNode): readonly SetupStep[] {
   const command = [
     `others=$(. ${SBD_SETTINGS_FILE}; echo " $SBD_OPTS" | sed "s/ -n *[^ ]*//")`,
-    `sed -i "/^\\s*SBD_OPTS=/d" ${SBD_SETTINGS_FILE}`,
-    `echo "SBD_OPTS=\\"-n ${toPacemakerName(node)}$others\\"" >>${SBD_SETTINGS_FILE}`,
+    buildSbdSettingCommand('SBD_OPTS', `\\"-n ${toPacemakerName(node)}$others\\"`),
   ].join(' && ');
   return planCommandOnNodes('tell sbd the name of its node', [node], command);
 }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import type { NodeStateName } from '../../../src/cluster/rules/node-state.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
@@ -87,6 +87,13 @@ describe('the vote of luxid and wconfd', () => {
     assert.equal(argumentsOf('LUXID'), '[-d ]');
     assert.equal(machine.read(GANETI_DEFAULTS_FILE), OWN + GANETI_DEFAULTS_BLOCK);
     assert.equal(statSync(machine.root + GANETI_DEFAULTS_FILE).mode & 0o777, 0o664);
+  });
+
+  it('is skipped without a change to a comment in Latin-1', async () => {
+    const path = machine.root + GANETI_DEFAULTS_FILE;
+    writeFileSync(path, '# Jörg', 'latin1');
+    await enableNoVoting(machine.env);
+    assert.equal(readFileSync(path, 'latin1'), `# Jörg\n${GANETI_DEFAULTS_BLOCK}`);
   });
 
   it('is skipped if the defaults file is missing', async () => {

@@ -119,7 +119,7 @@ describe('a mistake names its line:', () => {
     ['a key outside its group', 'watchdog: true\n', /line 10: watchdog: .*mean fencing.watchdog\?/],
     ['a key like no other', 'constructor: a\n', /line 10: constructor: unknown key \(see /],
     ['a key with its group in one word', 'web.port: 0\n', /line 10: web.port: must be indented/],
-    ['a key that comes twice', '      user: root\n', /line 10: this key appears earlier/],
+    ['a key that comes twice', '      user: root\n', /line 10: \S+user: this key appears earlier/],
     ['a key without a value', 'mode:\n', /line 10: mode: must be observe or armed/],
     ['a value in place of a group', 'repairs: false\n', /line 10: repairs: must contain lines/],
     ['a number out of range', 'corosync: {members: 2}\n', /line 10: .* a number from 3 to 32/],

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, utimesSync } from 'node:fs';
+import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -41,8 +41,9 @@ export class Site {
     return createRealFiles(join(this.#folder, node.split('.')[0] ?? ''));
   }
 
-  write(host: string, path: string, text: string): void {
-    assert.equal(this.#filesOf(host).write(path, text).kind, 'done');
+  write(host: string, path: string, content: string | Buffer): void {
+    assert.equal(this.#filesOf(host).write(path, '').kind, 'done');
+    writeFileSync(join(this.#folder, host, path), content);
   }
 
   /** Writes a file that is older than every setup. */

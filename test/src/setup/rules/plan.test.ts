@@ -41,6 +41,7 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
       'corosync-keygen',
       'gnt-cluster command -n h1.lab.test -n h2.lab.test -n h3.lab.test systemctl stop pacemaker corosync; rm -f /var/lib/pacemaker/cib/cib*',
       'write /etc/corosync/corosync.conf',
+      'corosync -t',
       'gnt-cluster copyfile -n h2.lab.test -n h3.lab.test /etc/corosync/authkey',
       'gnt-cluster copyfile -n h2.lab.test -n h3.lab.test /etc/corosync/corosync.conf',
       'gnt-cluster command -n h1.lab.test -n h2.lab.test -n h3.lab.test systemctl enable --now corosync pacemaker',

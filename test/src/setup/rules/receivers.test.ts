@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
-import { isNotificationTarget, planNotificationReceivers } from '../../../../src/setup/rules/receivers.ts';
+import { findWebhookMistake, planNotificationReceivers } from '../../../../src/setup/rules/receivers.ts';
 
 function factsWith(...lists: readonly (readonly string[])[]): SetupFacts {
   const nodes = lists.map((receivers, index) => ({ name: `h${index + 1}`, report: { receivers } }));
@@ -37,7 +37,7 @@ it('without --notify a new node gets the receivers of the master, and nothing is
 
 it('a target cannot become a command or an option', () => {
   for (const target of ['mailto:root', 'mailto:ops+ha@example.org', 'http://[::1]:8065/hooks/a?b=c&d=$e']) {
-    assert.ok(isNotificationTarget(target), target);
+    assert.equal(findWebhookMistake(target), undefined, target);
   }
   for (const target of [
     'ops@example.org',
@@ -47,6 +47,6 @@ it('a target cannot become a command or an option', () => {
     'https://a\n@b/',
     'file:///etc',
   ]) {
-    assert.ok(!isNotificationTarget(target), target);
+    assert.ok(findWebhookMistake(target), target);
   }
 });
