@@ -5,12 +5,21 @@ import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
 import { REASON_CODE_DEFINITIONS } from '../../src/problems/reasons.ts';
 
-const NAMES = '$(cat /var/lib/ganeti/ssconf_node_list /var/lib/ganeti/ssconf_instance_list 2>/dev/null)';
+/**
+ * Returns shell code that prints the ordinary names in Ganeti's ssconf lists. The others must be left out,
+ * because `compgen -W` expands its words, and would run an instance name such as `$(reboot)`.
+ */
+function listNames(...lists: readonly string[]): string {
+  const files = lists.map((list) => `/var/lib/ganeti/ssconf_${list}_list`).join(' ');
+  return `$(cat ${files} 2>/dev/null | grep -axE '[[:alnum:]_][[:alnum:]_.-]*')`;
+}
+
+const NAMES = listNames('node', 'instance');
 
 /** Arguments of `compgen` for each kind of value, named as in the help. They use only local files, no network. */
 const SOURCES: Readonly<Record<string, string>> = {
-  node: '-W "$(cat /var/lib/ganeti/ssconf_node_list 2>/dev/null)"',
-  instance: '-W "$(cat /var/lib/ganeti/ssconf_instance_list 2>/dev/null)"',
+  node: `-W "${listNames('node')}"`,
+  instance: `-W "${listNames('instance')}"`,
   // Those of `gnt-ha report` and `gnt-ha why`.
   name: `-W "${NAMES}"`,
   'NODE|INSTANCE|CODE': `-W "${NAMES} $([[ $cur == G* ]] && echo ${Object.keys(REASON_CODE_DEFINITIONS).join(' ')})"`,

@@ -160,8 +160,8 @@ function runGuestsHook(
 ): string {
   const file = join(import.meta.dirname, '../../agents/hooks/maintd-guests-post.d/ganeti-ha');
   const text = readFileSync(file, 'utf8').replaceAll(
-    / \/(?=var\/|usr\/|run\/|proc\/(drbd|net))/g,
-    ` ${root}/`,
+    /([ =])\/(?=var\/|usr\/|run\/|proc\/(drbd|net))/g,
+    `$1${root}/`,
   );
   script(HOOK, text);
   return execFileSync(root + HOOK, {
@@ -217,6 +217,21 @@ describe('the fingerprint of guests and mirrors', () => {
     const before = takeFingerprint();
     guest.kill('SIGKILL');
     while (!readFileSync(`/proc/${guest.pid}/stat`, 'utf8').includes(') Z ')) execFileSync('sleep', ['0.01']);
+    assert.notEqual(takeFingerprint(), before);
+  });
+
+  test('shows the end of a guest with any name, whatever its neighbour has written into its pid file', async (t) => {
+    const guest = spawn('sleep', ['60']);
+    t.after(() => guest.kill());
+    writeFileSync(root + PID_FILE, `../${'9'.repeat(20_000_000)}`);
+    const oddFile = join(root, PID_FILE, '../.a\\c\ncomplete\n');
+    writeFileSync(oddFile, `${guest.pid}\n`);
+    t.after(() => rmSync(oddFile));
+
+    const before = takeFingerprint();
+    assert.match(before, /^\d+ \d+\n 0: cs:.*\ncomplete\n$/);
+    guest.kill('SIGKILL');
+    await once(guest, 'exit');
     assert.notEqual(takeFingerprint(), before);
   });
 
@@ -288,6 +303,11 @@ describe('the sockets of ganeti-kvmd', () => {
 
   test('appear once more only if they have no client', async (t) => {
     assert.deepEqual(await announce(t, WEB + DB + DB), [['web.kvmd'], 1]);
+  });
+
+  test("are not taken for those of a guest whose name begins with another's file name", async (t) => {
+    const other = toLine(`${CTRL}/web.kvmd.x.kvmd`);
+    assert.deepEqual(await announce(t, other + other + WEB + DB + DB), [['web.kvmd'], 1]);
   });
 
   test('cause no more work if a local user adds sockets with such names', async (t) => {

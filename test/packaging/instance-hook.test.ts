@@ -14,6 +14,7 @@ import {
   MASTER_STARTED_MARKER_FILE,
   MASTER_STARTING_MARKER_FILE,
 } from '../../src/env/paths.ts';
+import { encodeName } from '../../src/env/quote.ts';
 import { createRealEnv } from '../../src/env/real.ts';
 import {
   changePrimaryIfStillOnNode,
@@ -368,6 +369,35 @@ describe('the hook', () => {
 
     rmSync(root + HOST_SHUTTING_DOWN_FILE);
     assert.equal(runScript(call), 0);
+  });
+
+  it('notes a migration under any name where the program looks for it, and nowhere else', () => {
+    script(BINARY, 'exit 1');
+    for (const name of [
+      '../../canary',
+      '..',
+      '-x',
+      'a b\n',
+      '%s\\c',
+      'é',
+      'x'.repeat(255),
+      'x'.repeat(256),
+    ]) {
+      const call = prepare({ ...MIGRATE, name });
+      assert.equal(runScript(call), 0);
+
+      const env = createRealEnv({ ...buildHookVariables(call), GANETI_HA_ROOT: root }, () => {});
+      assert.equal(readInstanceHookFacts(env, name).migratedSeconds, UPTIME_SECONDS, name);
+      assert.deepEqual(env.files.list(LAST_MIGRATION_TIMES_DIR), [encodeName(name)]);
+      assert.equal(existsSync(`${root}/run/canary`), false);
+    }
+  });
+
+  it('stops our job without an answer, even if JSON spells the name differently', () => {
+    script(BINARY, 'exit 1');
+    const name = 'a"b\\c';
+    const op = { ...OUR_START.op, instance_name: name };
+    assert.equal(runScript(prepare({ ...OUR_START, op, name, isUp: false })), 1);
   });
 
   it('notes when a migration begins, and withdraws the pass if it cannot', () => {

@@ -116,6 +116,11 @@ describe('completion for bash', () => {
     assert.deepEqual(offered(['gnt-ha', 'repair', 'web.lab.test', '--dry'], lists), ['--dry-run']);
   });
 
+  it('neither runs nor offers an instance name that a shell would interpret', () => {
+    const lists = { instance_list: '$(echo ran)\n`echo ran`\n/e*\na;b\n-x.lab.test\nweb.lab.test' };
+    assert.deepEqual(offered(['gnt-ha', 'repair', ''], lists), ['web.lab.test']);
+  });
+
   it('offers the reason codes to explain', () => {
     assert.deepEqual(offered(['gnt-ha', 'why', 'GNH47']), ['GNH470']);
   });
