@@ -76,10 +76,12 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
   const runs: HbalRun[] = [];
   for (const { uuid, name } of facts.groups.values()) {
     const instances = byGroup.get(uuid) ?? [];
-    const excluded = instances.filter((instance) => !mayMove(instance));
+    const movable = instances.filter(mayMove).map((instance) => instance.name);
+    const excluded = instances.filter((instance) => !mayMove(instance)).map((instance) => instance.name);
     const nodeCount = online.get(uuid)?.length ?? 0;
-    if (nodeCount >= 2 && excluded.length < instances.length) {
-      runs.push({ group: name, args: listArguments(settings, name, nodeCount, excluded) });
+    if (nodeCount >= 2 && movable.length > 0) {
+      const args = [...listArguments(settings, name, nodeCount), ...selectInstances(movable, excluded)];
+      runs.push({ group: name, args });
     }
   }
 
@@ -182,7 +184,8 @@ function createMoveCheck({ facts, pinned }: BalancingFacts): (instance: RepairIn
     const isHeldByTags =
       policy === 'suspended' || policy === 'unclear' || failures.length > 0 || unclear.length > 0;
 
-    return hasMovableDisks && hasOnlineNodes && !isListedAsDown && !isHeldByTags && !pinned.has(name);
+    const mustStay = pinned.has(name) || !canBeNamedToHbal(name);
+    return hasMovableDisks && hasOnlineNodes && !isListedAsDown && !isHeldByTags && !mustStay;
   };
 }
 
@@ -196,7 +199,6 @@ function listArguments(
   { threshold, diskMoves, load }: BalanceSettings,
   group: string,
   nodeCount: number,
-  excluded: readonly RepairInstance[],
 ): readonly string[] {
   const args = ['-L', '-X', '--first-job-group', '-G', group];
 
@@ -215,6 +217,16 @@ function listArguments(
   if (!diskMoves) args.push('--no-disk-moves');
   if (load !== undefined) args.push('--mond=yes', '--exit-on-missing-mond-data');
   if (load === 'mond-xen') args.push('--mond-xen');
-  if (excluded.length > 0) args.push('--exclude-instances', excluded.map(({ name }) => name).join(','));
   return args;
+}
+
+/** Returns the arguments that keep hbal from moving the excluded instances. */
+function selectInstances(movable: readonly string[], excluded: readonly string[]): readonly string[] {
+  if (!excluded.every(canBeNamedToHbal)) return ['--select-instances', movable.join(',')];
+  return excluded.length === 0 ? [] : ['--exclude-instances', excluded.join(',')];
+}
+
+/** Whether a name can be part of hbal's lists, which have no escape for a comma. hbal fails on an unknown name. */
+function canBeNamedToHbal(name: string): boolean {
+  return /^[ -~]{1,255}$/.test(name) && !name.includes(',');
 }

@@ -1,9 +1,10 @@
 // The type in which every part of ganeti-ha reports a problem.
 
 import { toOneLine } from '../env/format.ts';
+import { shell } from '../env/quote.ts';
 import { Reason, type ReasonCode } from './codes.ts';
 import { DEFAULT_REMEDIES } from './remedies.ts';
-import { formatRemedy, formatWithRemedy, type Remedy, transformRemedyTexts } from './remedy.ts';
+import { advise, formatRemedy, formatWithRemedy, type Remedy } from './remedy.ts';
 
 /**
  * Something that is wrong in the cluster.
@@ -77,8 +78,15 @@ export function fillRemedyPlaceholders(
   remedy: Remedy,
   values: Readonly<Record<string, string | number | undefined>>,
 ): Remedy {
-  return transformRemedyTexts(remedy, (text) =>
-    text.replaceAll(/NODE|INSTANCE|JOB/g, (word) => String(values[word] ?? word)),
+  const placeholder = /NODE|INSTANCE|JOB/g;
+  const fill = (word: string): string => String(values[word] ?? word);
+
+  return remedy.flatMap(({ text, command, host }) =>
+    advise(
+      text.replaceAll(placeholder, fill),
+      command && shell(command.split(placeholder), ...(command.match(placeholder) ?? []).map(fill)),
+      host?.replaceAll(placeholder, fill),
+    ),
   );
 }
 

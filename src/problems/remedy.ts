@@ -1,5 +1,7 @@
 // Remedies, which tell an administrator what to do about a problem, and their formatting as text.
 
+import { toOneLine } from '../env/format.ts';
+
 /** One thing that an administrator can do. */
 export interface RemedyStep {
   /**
@@ -70,11 +72,15 @@ export function formatRemedy(remedy: Remedy): string {
   return parts.join(' ');
 }
 
-/** Formats a remedy for the terminal and for mail. Each command is indented on a line of its own. */
+/**
+ * Formats a remedy for the terminal and for mail. Each command is indented on a line of its own, which a name
+ * with a line break cannot imitate.
+ */
 export function formatRemedyLines(remedy: Remedy): readonly string[] {
-  return remedy.flatMap((step) =>
-    step.command === undefined ? [step.text] : [describeRemedyStep(step), `  ${step.command}`],
-  );
+  return remedy.flatMap((step) => {
+    const words = toOneLine(describeRemedyStep(step));
+    return step.command === undefined ? [words] : [words, `  ${step.command}`];
+  });
 }
 
 /** Formats a message for the terminal: a sentence on what is wrong, followed by the lines of the remedy. */

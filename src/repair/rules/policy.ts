@@ -2,6 +2,7 @@
 // have no effect.
 
 import { resemblesOwnTag } from '../../cluster/rules/near-miss-tags.ts';
+import { shell } from '../../env/quote.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -131,7 +132,10 @@ function checkTags(
 
   const unclearRecords = isInstance ? readRepairTagState(tags).unclear : [];
   for (const { tag, because } of unclearRecords) {
-    const remedy = advise('When the nodes with its data are online, run', `gnt-ha repair --retry ${on.name}`);
+    const remedy = advise(
+      'When the nodes with its data are online, run',
+      shell`gnt-ha repair --retry ${on.name}`,
+    );
     warnings.push(describeBadTag(on, tag, `blocks repairs: ${because}`, remedy));
   }
   return warnings;
@@ -350,5 +354,7 @@ export function formatTagCommand(
   { object, name }: RepairPolicyTagOwner,
   tag: string,
 ): string {
-  return object === 'cluster' ? `gnt-cluster ${verb} ${tag}` : `gnt-${object} ${verb} ${name} ${tag}`;
+  return object === 'cluster'
+    ? shell`gnt-cluster ${verb} ${tag}`
+    : shell`gnt-${object} ${verb} ${name} ${tag}`;
 }

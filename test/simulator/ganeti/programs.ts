@@ -213,6 +213,11 @@ async function hbal(
   if (config === undefined) return { code: 1, text: 'Error: luxid does not answer' };
 
   const excluded = args[args.indexOf('--exclude-instances') + 1]?.split(',') ?? [];
+  if (args.includes('--select-instances')) {
+    const selected = args[args.indexOf('--select-instances') + 1]?.split(',') ?? [];
+    const names = Object.values(config.instances).map(({ name }) => name);
+    excluded.push(...names.filter((name) => !selected.includes(name)));
+  }
   const movable = Object.values(config.instances).filter(
     ({ disk_template: disks }) => disks === 'sharedfile',
   );

@@ -140,6 +140,12 @@ describe('hbal', () => {
     });
   });
 
+  it('gets no name with a comma, which it would take for two', () => {
+    const plan = decide(clusterOf([web, movable('db,web')]));
+    assert.deepEqual(plan.kind === 'run' && plan.runs[0]?.args.slice(-2), ['--select-instances', web.name]);
+    assert.equal(decide(clusterOf([movable('db,web')])).kind, 'wait');
+  });
+
   it('may move disks and use the load, if tags say so', () => {
     const online = { 'h3.lab.test': 'online', 'h4.lab.test': 'online' } as const;
     const facts = clusterOf([web], {}, online);

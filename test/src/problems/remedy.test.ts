@@ -4,7 +4,13 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { renderRemedySteps } from '../../../src/monitoring/html.ts';
 import { getRemedy } from '../../../src/problems/problem.ts';
-import { advise, formatRemedy, formatWithRemedy, RUN_ON_MASTER } from '../../../src/problems/remedy.ts';
+import {
+  advise,
+  formatRemedy,
+  formatRemedyLines,
+  formatWithRemedy,
+  RUN_ON_MASTER,
+} from '../../../src/problems/remedy.ts';
 
 const REMEDY = [
   ...advise('Boot h3'),
@@ -39,4 +45,10 @@ it('a default remedy names the node of the problem in its text and in its comman
   assert.deepEqual(getRemedy({ code: 'GNH376', node: 'h3' }), [
     { text: 'To bring h3 back, run', command: 'gnt-ha readmit --bring-back h3', host: RUN_ON_MASTER },
   ]);
+});
+
+it('a default remedy quotes the name that it fills into a command, which cannot add a line either', () => {
+  const remedy = getRemedy({ code: 'GNH401', instances: ['-x $(id) NODE'] });
+  assert.equal(remedy[0]?.command, "gnt-ha repair --retry -- '-x $(id) NODE'");
+  assert.deepEqual(formatRemedyLines(advise('Wait for x:\n  reboot')), ['Wait for x: reboot']);
 });
