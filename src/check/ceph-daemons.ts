@@ -2,7 +2,8 @@
 
 import * as v from 'valibot';
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { listPids } from '../env/process.ts';
+import { listPids, readFileOrEmpty } from '../env/process.ts';
+import { readExecutableName, readProcessOwner } from '../env/process-identity.ts';
 import { describeCommandFailure } from '../env/tools.ts';
 import { parseAs, parseJson } from '../ganeti/json.ts';
 import { STRING_LIST_SCHEMA } from '../ganeti/luxi-table.ts';
@@ -12,8 +13,14 @@ const DAEMON_TYPES = ['osd', 'mon', 'mds'] as const;
 
 type DaemonType = (typeof DAEMON_TYPES)[number];
 
-/** The schema of a node's host name and its Ceph daemons. `running` has one entry for each process. */
-export const CEPH_HOST_SCHEMA = v.object({ name: v.string(), running: v.array(v.picklist(DAEMON_TYPES)) });
+/** The schema of a node's host name and its Ceph daemons. */
+export const CEPH_HOST_SCHEMA = v.object({
+  name: v.string(),
+  /** The type of each process. */
+  running: v.array(v.picklist(DAEMON_TYPES)),
+  /** The ID of each process, in the same order. */
+  pids: v.optional(v.array(v.number())),
+});
 
 export type CephHost = v.InferOutput<typeof CEPH_HOST_SCHEMA>;
 
@@ -45,15 +52,35 @@ export const OK_TO_STOP_ANSWER_SCHEMA = v.object({
 
 export type OkToStopAnswer = v.InferOutput<typeof OK_TO_STOP_ANSWER_SCHEMA>;
 
+/** The fixed IDs of the user `ceph`: in cephadm's containers and Red Hat's packages, and in Debian's packages. */
+const CEPH_UIDS = [167, 64_045];
+
 /**
  * Lists the Ceph daemons that run on this host, without contacting Ceph. Packaged daemons and those in
- * cephadm's containers have different units and folders, but the same process names.
+ * cephadm's containers have different units and folders, but the same executables, and run as `ceph` or root.
  */
-export function reportCephDaemons({ files, host }: Env): CephHost {
-  const running = listPids({ files })
-    .map((pid) => files.read(`/proc/${pid}/comm`).value?.trimEnd())
-    .flatMap((name) => DAEMON_TYPES.filter((type) => name === `ceph-${type}`));
-  return { name: host.nodename, running };
+export function reportCephDaemons(env: Env): CephHost {
+  const localUid = /^ceph:[^:]*:(\d+):/m.exec(readFileOrEmpty(env, '/etc/passwd'))?.[1];
+  const owners = [env.host.uid, ...CEPH_UIDS, Number(localUid)];
+
+  const daemons = listPids(env).flatMap((pid) => {
+    const executable = readExecutableName(env, pid);
+    const type = DAEMON_TYPES.find((name) => executable === `ceph-${name}`);
+    return type !== undefined && owners.includes(readProcessOwner(env, pid) ?? -1) ? [{ type, pid }] : [];
+  });
+  return {
+    name: env.host.nodename,
+    running: daemons.map(({ type }) => type),
+    pids: daemons.map(({ pid }) => pid),
+  };
+}
+
+/** Names the processes of a host's daemons, as in `ceph-osd (PID 901)`. */
+export function describeCephProcesses({ running, pids }: CephHost): string {
+  const texts = running.map(
+    (type, index) => `ceph-${type}${pids === undefined ? '' : ` (PID ${pids[index]})`}`,
+  );
+  return texts.join(', ');
 }
 
 /** The ID of a daemon. It becomes an argument of `ceph`, so it must not look like an option. */

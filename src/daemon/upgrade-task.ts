@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { readFileOrEmpty } from '../env/process.ts';
+import { isForeignProcess } from '../ganeti/daemons.ts';
 import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { endPause, writePause } from '../permissions/stored-overrides.ts';
 import type { PeriodicTask } from '../state/task.ts';
@@ -71,10 +72,12 @@ export class PauseDuringGanetiUpgradeTask implements PeriodicTask {
 }
 
 /**
- * Whether `gnt-cluster upgrade` is running. The command line of the process is checked, because a killed
- * upgrade leaves `intent-to-upgrade` behind, and the PID in that file may be reused.
+ * Whether `gnt-cluster upgrade` is running. The process's owner and arguments are checked, because a
+ * killed upgrade leaves `intent-to-upgrade` behind, and the PID in that file may be reused.
  */
 function isUpgradeRunning(env: Env): boolean {
   const pid = /,(\d+)$/.exec(readFileOrEmpty(env, INTENT_FILE).trim())?.[1];
-  return pid !== undefined && readFileOrEmpty(env, `/proc/${pid}/cmdline`).includes('gnt-cluster');
+  if (pid === undefined || isForeignProcess(env, Number(pid))) return false;
+
+  return readFileOrEmpty(env, `/proc/${pid}/cmdline`).includes('gnt-cluster');
 }

@@ -2,6 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { listPids, readFileOrEmpty } from '../env/process.ts';
+import { isRootProcess } from '../env/process-identity.ts';
 import { joinFileName } from '../env/quote.ts';
 import type { GuestsHookAnswer } from '../ganeti/guests-hook.ts';
 import { quoteLog } from '../ganeti/start-errors.ts';
@@ -36,30 +37,39 @@ export function readQemuLogs(
  * only /proc, so hanging storage cannot block it.
  */
 export function findUsedDisks(
-  env: Pick<Env, 'files'>,
+  env: Pick<Env, 'files' | 'host'>,
   disks: Readonly<Record<string, readonly string[]>>,
 ): GuestsHookAnswer<'find-used-disks'> {
   const { files } = env;
 
   // Compare only INSTANCE/FILE, because the storage folder may be reached through a link.
-  const toKey = (path = ''): string => path.split('/').slice(-2).join('/');
-  const owners = new Map(
-    Object.entries(disks).flatMap(([name, paths]) => paths.map((path) => [toKey(path), name])),
+  const toKey = (path: string): string => path.split('/').slice(-2).join('/');
+  const known = new Map(
+    Object.entries(disks).flatMap(([instance, paths]) =>
+      paths.map((path) => [toKey(path), { instance, path }]),
+    ),
   );
 
   const used = new Set<string>();
   for (const pid of listPids(env)) {
     for (const descriptor of files.list(`/proc/${pid}/fd`)) {
-      const instance = owners.get(toKey(files.readLink(`/proc/${pid}/fd/${descriptor}`)));
-      if (instance !== undefined && isLockedOrWritable(env, pid, descriptor)) used.add(instance);
+      const opened = files.readLink(`/proc/${pid}/fd/${descriptor}`) ?? '';
+      const disk = known.get(toKey(opened));
+
+      // Any user can create INSTANCE/FILE in another folder, so only root's processes may differ in the rest.
+      const isDisk = disk !== undefined && (opened === disk.path || isRootProcess(env, pid));
+      if (isDisk && isLockedOrWritable(env, pid, descriptor)) used.add(disk.instance);
     }
   }
   return { used: [...used] };
 }
 
+/** Matches the executables of file servers, in folders that only root can change. */
+const FILE_SERVER = /^\/(?:usr|opt)\/.*\/(?:ganesha\.nfsd|glusterfsd|smbd)\b/;
+
 function isLockedOrWritable(env: Pick<Env, 'files'>, pid: number, descriptor: string): boolean {
   // A file server holds files for its clients, including the dead ones.
-  const isFileServer = /^(?:ganesha\.nfsd|glusterfsd|smbd)/.test(readFileOrEmpty(env, `/proc/${pid}/comm`));
+  const isFileServer = FILE_SERVER.test(env.files.readLink(`/proc/${pid}/exe`) ?? '');
   return (
     !isFileServer &&
     /^lock:|^flags:\s+\d*[12]$/m.test(readFileOrEmpty(env, `/proc/${pid}/fdinfo/${descriptor}`))

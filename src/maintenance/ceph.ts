@@ -2,6 +2,7 @@
 
 import {
   CEPH_HOST_SCHEMA,
+  describeCephProcesses,
   OK_TO_STOP_ANSWER_SCHEMA,
   type OkToStopAnswer,
   type OkToStopRequest,
@@ -104,7 +105,7 @@ export async function askCephAboutNode(session: NodeMaintenanceSession): Promise
   const others = leaving.flatMap((name) => [name, findNode(cluster, name).pacemaker?.name ?? name]);
 
   const answer = await askThroughAnyNode(session, { kind: 'ask-ok-to-stop', host: host.value, others });
-  return judgeCephAnswer(answer, node, leaving);
+  return judgeCephAnswer(answer, node, leaving, describeCephProcesses(host.value));
 }
 
 /**

@@ -13,7 +13,7 @@ import { parseSchedule, type Schedule } from './schedule.ts';
 
 /** They only ask, or change Pacemaker's own records, or start our own daemon. */
 const PROGRAMS =
-  /^(crm_(mon|node|simulate|attribute|resource)|crmadmin|cibadmin|attrd_updater|corosync-\w+|ganeti-maintd|hail|getent|pidof|hostname|fence_bmc)$/;
+  /^(crm_(mon|node|simulate|attribute|resource)|crmadmin|cibadmin|attrd_updater|corosync-\w+|ganeti-maintd|hail|getent|hostname|fence_bmc)$/;
 
 const NODED_CALLS =
   /^\/(version|master_node_name|node_verify|node_info|instance_list|vg_list|extstorage_diagnose|get_file_info|hooks_runner)$/;

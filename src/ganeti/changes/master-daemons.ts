@@ -3,12 +3,12 @@
 import { failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { readFileOrEmpty } from '../../env/process.ts';
+import { isRootProcess } from '../../env/process-identity.ts';
 import { runTool } from '../../env/tools.ts';
 import {
   type DaemonStartStopResult,
   findGanetiProcesses,
   isManagedBySystemd,
-  isRootProcess,
   MASTER_DAEMONS,
   MAX_SCANNED_PROCESSES,
   readDaemonState,

@@ -23,18 +23,20 @@ const ALLOW_QUESTION_REMEDY = advise(
  * Turns Ceph's answer into a verdict. Only a `yes` lets the node go down.
  *
  * @param others The other nodes that were counted as down in the question.
+ * @param processes The node's Ceph processes, because of which Ceph was asked.
  */
 export function judgeCephAnswer(
   { kind, text }: OkToStopAnswer,
   node: string,
   others: readonly string[],
+  processes: string,
 ): CephVerdict {
   if (kind === 'yes') return { kind: 'go', text: `Ceph can spare ${text}` };
   if (kind === 'unknown') {
     return { kind: 'wait', text: `Ceph does not say whether it can spare ${node}: ${text}` };
   }
   if (kind === 'cannot-ask') {
-    const problem = `Ceph cannot be asked whether it can spare ${node}: ${text}`;
+    const problem = `Ceph cannot be asked whether it can spare ${node}: ${text}. ${node} runs ${processes}`;
     return { kind: 'refuse', text: formatWithRemedy(problem, ALLOW_QUESTION_REMEDY) };
   }
 

@@ -79,8 +79,10 @@ export const cephDaemonVerbs: Verbs = {
     'each runs a Ceph monitor and an OSD; the pool can do without one OSD',
     ({ world }, host) => {
       ensureCeph(world).hosts.push(host);
-      host.disk.put('/proc/900/comm', 'ceph-mon\n');
-      host.disk.put('/proc/901/comm', 'ceph-osd\n');
+      for (const [pid, program] of Object.entries({ 900: 'ceph-mon', 901: 'ceph-osd' })) {
+        host.disk.link(`/proc/${pid}/exe`, `/usr/bin/${program}`);
+        host.disk.put(`/proc/${pid}/status`, 'Uid:\t64045\t64045\t64045\t64045\n');
+      }
     },
   ),
   'ceph-degraded': {

@@ -2,7 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { askCephOkToStop, type CephHost, reportCephDaemons } from '../../../src/check/ceph-daemons.ts';
+import {
+  askCephOkToStop,
+  type CephHost,
+  describeCephProcesses,
+  reportCephDaemons,
+} from '../../../src/check/ceph-daemons.ts';
 import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -39,21 +44,36 @@ async function ask(
   return { ...answer, questions: commands.slice(1) };
 }
 
-test('only OSDs, monitors and metadata servers count as Ceph daemons', () => {
+/** Returns the report of a host whose processes have the PIDs 10, 11 and so on, and are all named ceph-osd. */
+function report(...processes: readonly (readonly [executable: string, uid: number])[]): CephHost {
   const files = makeDisk(() => 0);
-  const names = [
-    'ceph-osd',
-    'ceph-crash',
-    'ceph-osd',
-    'ceph-mgr',
-    'ceph-mon',
-    'conmon',
-    'ceph-mds',
-    'ceph-msgr',
-  ];
-  for (const [pid, name] of names.entries()) files.put(`/proc/1${pid}/comm`, `${name}\n`);
+  files.put('/etc/passwd', 'nobody:x:65534:65534::/:/bin/false\nceph:x:998:998::/:/bin/false\n');
+  for (const [index, [executable, uid]] of processes.entries()) {
+    files.put(`/proc/1${index}/comm`, 'ceph-osd\n');
+    files.link(`/proc/1${index}/exe`, executable);
+    files.put(`/proc/1${index}/status`, `Uid:\t${uid}\t${uid}\nNSpid:\t1${index}\t2\n`);
+  }
+  return reportCephDaemons({ ...env, files, host: { ...env.host, uid: 0 } });
+}
 
-  assert.deepEqual(reportCephDaemons({ ...env, files }).running, ['osd', 'osd', 'mon', 'mds']);
+test('only OSDs, monitors and metadata servers count as Ceph daemons', () => {
+  const names = ['ceph-osd', 'ceph-crash', 'ceph-osd', 'ceph-mgr', 'ceph-mon', 'conmon', 'ceph-mds'];
+  const { running } = report(...names.map((name) => [`/usr/bin/${name}`, 0] as const));
+  assert.deepEqual(running, ['osd', 'osd', 'mon', 'mds']);
+});
+
+test('a daemon counts as the user ceph of a container, of a package or of this host, also after an upgrade', () => {
+  const host = report(
+    ['/usr/bin/ceph-osd', 167],
+    ['/usr/bin/ceph-mon (deleted)', 64_045],
+    ['/opt/ceph-mds', 998],
+  );
+  assert.equal(describeCephProcesses(host), 'ceph-osd (PID 10), ceph-mon (PID 11), ceph-mds (PID 12)');
+});
+
+test("neither another user's process nor another program counts, whatever its name", () => {
+  const host = report(['/tmp/ceph-osd', 65_534], ['/usr/bin/ceph-osd', 100_167], ['/usr/bin/sudo', 0]);
+  assert.deepEqual(host.running, []);
 });
 
 test('the daemons of one type on all hosts that go down are in one question', async () => {

@@ -12,7 +12,7 @@ import {
 const ANSWERS = (['cannot-ask', 'unknown', 'yes', 'no'] as const).map((kind) => ({ kind, text: '' }));
 
 function judgeEach(others: readonly string[]): readonly string[] {
-  return ANSWERS.map((answer) => judgeCephAnswer(answer, 'h2', others).kind);
+  return ANSWERS.map((answer) => judgeCephAnswer(answer, 'h2', others, 'ceph-osd (PID 901)').kind);
 }
 
 function decide(kind: 'go' | 'wait', waitedMs: number, approvedMs = 0): string {
