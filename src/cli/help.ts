@@ -34,7 +34,7 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
       'configure the cluster, arm it, or change a setting',
       '--mode observe --autorepair failover --notify mailto:ops@example.org',
       '--fence ipmilan --user admin --password-file /root/bmc',
-      '--set nodes.on-shutdown=migrate',
+      '--set nodes.on-shutdown=stay',
     ],
     check: ['check whether the next failure would be handled', '', '--fail node3', '--notify'],
     rehearse: ['test fencing: empty a node, power it off, bring it back', 'node3'],

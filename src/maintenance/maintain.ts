@@ -13,7 +13,7 @@ import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
 import { CEPH_STEADY_MS } from './rules/ceph.ts';
 import type { InstanceMove, MaintenanceFacts, MoveResult } from './rules/facts.ts';
 import { listMigrationRequests } from './rules/moves.ts';
-import { checkHarepIsSuspended, predictMaintenanceSteps, predictNodeEvacuation } from './rules/predict.ts';
+import { predictMaintenanceSteps, predictNodeEvacuation } from './rules/predict.ts';
 import { decideEnterMaintenance, decideLeaveMaintenance, type MaintenanceStep } from './rules/steps.ts';
 import {
   buildWaitAndRetryResult,
@@ -68,9 +68,9 @@ export function runMaintenanceStep(
     const step = DECIDE[wanted](facts);
 
     // Refuse to begin if some instance could not leave the node. If the node is already shutting down, moving
-    // some instances is better than none, unless the drain would make harep repair them.
-    if (isFirstStep(step, facts)) {
-      const predicted = isShutdown ? checkHarepIsSuspended(facts) : predictNodeEvacuation(facts);
+    // some instances is better than none.
+    if (isFirstStep(step, facts) && !isShutdown) {
+      const predicted = predictNodeEvacuation(facts);
       if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);
     }
 
@@ -216,7 +216,7 @@ function describeLeft({ node, wanted, isShutdown }: MaintenanceRequest, names: s
   }
 
   return isShutdown
-    ? `${node} is not empty. These instances stop with it: ${names}.`
+    ? `${node} is not empty. These instances are shut down with it: ${names}.`
     : formatWithRemedy(
         `${node} is not empty. These instances stop if you switch it off: ${names}. To retry a failed migration, run the same command`,
         advise('To move or stop them with downtime', shell`gnt-ha maintenance --failover ${node}`),

@@ -8,12 +8,13 @@ import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.t
 import { hasQuorum } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK_FILE } from '../env/paths.ts';
-import { queryNodes } from '../ganeti/queries.ts';
+import { queryClusterInventory } from '../ganeti/instances.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
 import { SHUTDOWN_ALLOWED_ATTRIBUTE, SHUTTING_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
-import { findPermissionRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal, isAllowed } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, SHUTDOWN_TAG } from '../state/maintenance-tags.ts';
@@ -162,10 +163,11 @@ export class NodeShutdownTask implements PeriodicTask<RepairSnapshot> {
     }
 
     const cluster = await observeClusterForCli(env, readNodeList(env.files));
-    const configured = await withLocalLuxid(this.#session, queryNodes);
+    const configured = await withLocalLuxid(this.#session, queryClusterInventory);
     if (!hasQuorum(cluster) || configured.kind !== 'ok') return undefined;
 
-    const nodes = configured.value.map(({ name, tags = [] }): ObservedShutdownNode => {
+    const running = configured.value.instances.filter(({ adminState }) => adminState === 'up');
+    const nodes = configured.value.nodes.map(({ name, tags = [] }): ObservedShutdownNode => {
       const state = findNode(cluster, name);
       const { pacemaker } = state;
       return {
@@ -174,6 +176,7 @@ export class NodeShutdownTask implements PeriodicTask<RepairSnapshot> {
         isWaiting: pacemaker !== undefined && isWaiting(pacemaker),
         isHealthy: isNodeHealthyMember(state),
         maintainedBy: findMaintenanceOrigin(tags),
+        hasGuests: running.some(({ primary }) => primary === name),
       };
     });
     this.#hasTagged = nodes.some((node) => node.maintainedBy === 'shutdown' || node.isWaiting);
@@ -228,8 +231,10 @@ function findMaintenanceOrigin(tags: readonly string[]): NodeShutdownState['main
   return isInMaintenance(tags) ? 'person' : undefined;
 }
 
-function isMigrationWanted({ files }: Env): boolean {
-  return readShutdownMigrationTimeoutMs(readClusterTags(files)) !== undefined;
+/** Whether nodes announce their shutdowns, and then wait for migrations. In observe mode they do neither. */
+function isMigrationWanted(env: Env): boolean {
+  const areAnnounced = isAllowed(readPermissionContextFromTags(env), 'go-down');
+  return areAnnounced && readShutdownMigrationTimeoutMs(readClusterTags(env.files)) !== undefined;
 }
 
 function isWaiting({ attributes }: PacemakerNode): boolean {

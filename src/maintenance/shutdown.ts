@@ -3,8 +3,10 @@
 
 import { observeClusterForCli } from '../cluster/observe.ts';
 import { isBootAwaited } from '../cluster/rules/booting.ts';
+import { isMemberAndNotShuttingDown, isRebootingOrPoweringOff } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
+import { keepsQuorumWithout } from '../cluster/rules/quorum.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { findMasterSuccessors } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
@@ -16,10 +18,15 @@ import { HOST_SHUTTING_DOWN_FILE } from '../env/paths.ts';
 import { runTool } from '../env/tools.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
-import { SHUTDOWN_ALLOWED_ATTRIBUTE, SHUTTING_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import {
+  GUESTS_ENDED_ATTRIBUTE,
+  SHUTDOWN_ALLOWED_ATTRIBUTE,
+  SHUTTING_DOWN_ATTRIBUTE,
+} from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
 import { isFencingDelayActive, readFencingDelayRecords } from '../pacemaker/fencing-delays.ts';
+import { queryVotes } from '../pacemaker/quorum.ts';
 import { takeDeviceDown } from '../permissions/drbd.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { standByForShutdown } from '../permissions/nodes.ts';
@@ -28,16 +35,22 @@ import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import {
   decideWhetherShutdownMustWait,
+  decideWhetherToAwaitMigrations,
   isImmediatePowerOffDue,
   listDrbdMinorsSafeToDisconnect,
+  type ShutdownDecision,
   type ShutdownFacts,
 } from './rules/shutdown.ts';
+import { shutDownLocalGuests } from './shutdown-guests.ts';
 
 /**
- * How long a shutdown waits for the master role to move. The time is long because the promotable agent may
- * wait minutes for running jobs before it demotes.
+ * How long the guests get to shut down, which is also libvirt's default. The master role gets at least as long
+ * to move, because the promotable agent may wait minutes for running jobs before it demotes.
  */
-const MAX_ROLE_WAIT_MS = 5 * 60_000;
+const MAX_GUESTS_MS = 5 * 60_000;
+
+/** The limit of all waits together. ganeti-shutdown.service is killed a minute later. */
+const MAX_TOTAL_MS = 28 * 60_000;
 
 const POLL_MS = 1_000;
 
@@ -60,7 +73,10 @@ interface Shutdown extends OwnNodeIdentity {
    * earlier shutdown is ignored.
    */
   readonly id: string;
-  readonly migrationMs: number | undefined;
+  /** The name of this node in Pacemaker. */
+  readonly pacemakerName: string;
+  /** Since when Pacemaker has been unable to move anything (monotonic clock). */
+  standstillSinceMs?: number | undefined;
 }
 
 /**
@@ -77,7 +93,10 @@ export async function prepareHostForShutdown(env: Env): Promise<void> {
   }
 
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
-  if (me.kind !== 'ok') return env.log('warning', me.text);
+  if (me.kind !== 'ok') {
+    env.log('warning', me.text);
+    return await shutDownLocalGuests(env, env.clock.monotonic() + MAX_GUESTS_MS);
+  }
 
   env.files.write(HOST_SHUTTING_DOWN_FILE, `${me.value}\n`);
   await handOver(env, ssconf, me.value);
@@ -85,29 +104,53 @@ export async function prepareHostForShutdown(env: Env): Promise<void> {
   await leaveMirrors(env);
 }
 
-/** Announces the shutdown to the cluster, and waits until the master role and the instances have moved. */
+/** Lets the instances migrate, shuts down those that remain, and waits until the cluster can spare the node. */
 async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
+  const beganMs = env.clock.monotonic();
+  const migrationMs = readShutdownMigrationTimeoutMs(ssconf.clusterTags);
+  const endMs = beganMs + Math.min(MAX_TOTAL_MS, (migrationMs ?? 0) + MAX_GUESTS_MS);
+
+  const shutdown = await beginShutdown(env, ssconf, me);
+  if (shutdown !== undefined && migrationMs !== undefined) {
+    const { kind, text } = await waitForCluster(
+      shutdown,
+      decideWhetherToAwaitMigrations,
+      beganMs + migrationMs,
+    );
+    if (kind === 'go') {
+      env.log('info', `no more instances migrate: ${text}`);
+    } else {
+      env.log('warning', 'no more instances migrate: the timeout for migrations has expired');
+    }
+  }
+
+  await completeOwnFencing(env, ssconf, me);
+  await shutDownLocalGuests(env, Math.min(endMs, env.clock.monotonic() + MAX_GUESTS_MS));
+  if (shutdown !== undefined) await awaitDeparture(shutdown, endMs);
+}
+
+/** Announces the shutdown to the cluster. Returns undefined if the cluster takes no part in it. */
+async function beginShutdown(env: Env, ssconf: Ssconf, me: string): Promise<Shutdown | undefined> {
   const placement = await queryResourcePlacement(env, TIMEOUT_MS);
   if (placement === undefined || placement.instances.length === 0) {
-    return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
+    env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
+    return undefined;
+  }
+
+  // Standby would make Pacemaker move this node's fence device, whose start then waits for the fencing.
+  const cluster = await observeClusterForCli(env, ssconf.nodeList);
+  if (isBeingFenced(cluster, me)) {
+    env.log('info', 'this node goes down: it is being fenced');
+    return undefined;
   }
 
   const id = String(env.clock.now());
-  const cluster = await observeClusterForCli(env, ssconf.nodeList);
+  const pacemakerName = findNode(cluster, me).pacemaker?.name ?? '';
+  const announced = await announce(env, pacemakerName, id);
+  if (announced.kind === 'done') return { env, ssconf, me, id, pacemakerName };
 
-  // Standby would make Pacemaker move this node's fence device, whose start then waits for the fencing.
-  if (isBeingFenced(cluster, me)) return env.log('info', 'this node goes down: it is being fenced');
-
-  const announced = await announce(env, findNode(cluster, me).pacemaker?.name ?? '', id);
-  if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
-
-  await awaitDeparture({
-    env,
-    ssconf,
-    me,
-    id,
-    migrationMs: readShutdownMigrationTimeoutMs(ssconf.clusterTags),
-  });
+  env.log('warning', `this node goes down: ${announced.message}`);
+  return undefined;
 }
 
 /**
@@ -165,63 +208,61 @@ async function announce(env: Env, node: string, id: string): Promise<Attempt> {
     : await setMemberOrRemoteAttribute(env, node, SHUTTING_DOWN_ATTRIBUTE, id);
 }
 
-/** Waits until this node may go down, or until the timeouts have expired. */
-async function awaitDeparture(shutdown: Shutdown): Promise<void> {
+/** Tells the other nodes that the guests here have ended, and waits until this node may go down. */
+async function awaitDeparture(shutdown: Shutdown, endMs: number): Promise<void> {
+  const { env, pacemakerName, id } = shutdown;
+  const told = await setMemberOrRemoteAttribute(env, pacemakerName, GUESTS_ENDED_ATTRIBUTE, id);
+  if (told.kind === 'failed') env.log('warning', `other nodes may wait for this one: ${told.message}`);
+
+  const { kind, text } = await waitForCluster(shutdown, decideWhetherShutdownMustWait, endMs);
+  if (kind === 'go') {
+    env.log('info', `this node goes down: ${text}`);
+  } else {
+    env.log('warning', `this node goes down, and no longer waits until ${text}`);
+  }
+}
+
+/** Observes the cluster until `decide` says `go`, or until `endMs`. Returns the last decision. */
+async function waitForCluster(
+  shutdown: Shutdown,
+  decide: (facts: ShutdownFacts) => ShutdownDecision,
+  endMs: number,
+): Promise<ShutdownDecision> {
   const { clock, log } = shutdown.env;
-  const beganMs = clock.monotonic();
-  const { migrationMs = 0 } = shutdown;
-  const timeoutMs = Math.max(migrationMs, MAX_ROLE_WAIT_MS);
-  let lastWorkingMs = beganMs;
   let lastText = '';
 
   for (;;) {
     const facts = await observeDeparture(shutdown);
+    const decision = decide(facts);
     const nowMs = clock.monotonic();
-    const hasMigrationTimedOut = facts.migration === 'open' && nowMs - beganMs >= migrationMs;
-    const { kind, text } = decideWhetherShutdownMustWait(
-      hasMigrationTimedOut ? { ...facts, migration: 'ended' } : facts,
-    );
 
-    if (facts.standstill === undefined) lastWorkingMs = nowMs;
-    const isBriefStandstill = facts.standstill !== undefined && nowMs - lastWorkingMs < STANDSTILL_MS;
-    if (kind === 'go' && !isBriefStandstill) return logDeparture(shutdown.env, text, hasMigrationTimedOut);
+    const sinceMs = facts.standstill === undefined ? undefined : (shutdown.standstillSinceMs ?? nowMs);
+    shutdown.standstillSinceMs = sinceMs;
+    const isBriefStandstill = sinceMs !== undefined && nowMs - sinceMs < STANDSTILL_MS;
+    if ((decision.kind === 'go' && !isBriefStandstill) || nowMs >= endMs) return decision;
 
-    if (nowMs - beganMs >= timeoutMs) {
-      return log('warning', `this node goes down, and no longer waits until ${text}`);
-    }
-
+    const { kind, text } = decision;
     if (kind === 'wait' && text !== lastText) log('info', `the shutdown waits until ${text}`);
     lastText = text;
     await clock.sleep(POLL_MS);
   }
 }
 
-function logDeparture({ log }: Env, reason: string, hasMigrationTimedOut: boolean): void {
-  if (hasMigrationTimedOut) {
-    log(
-      'warning',
-      'this node goes down with the instances that it still has: the timeout for migrations has expired',
-    );
-  } else {
-    log('info', `this node goes down: ${reason}`);
-  }
-}
+const PACEMAKER_IS_SILENT: ShutdownFacts = {
+  standstill: 'Pacemaker does not answer',
+  hasAgents: false,
+  master: 'none',
+  hasMigrationEnded: false,
+  isAnyNodeStaying: false,
+  unfinishedNodes: [],
+  keepsQuorum: false,
+};
 
 async function observeDeparture(shutdown: Shutdown): Promise<ShutdownFacts> {
-  const { env, ssconf, me, id, migrationMs } = shutdown;
+  const { env, ssconf, me, id, pacemakerName } = shutdown;
   const cluster = await observeClusterForCli(env, ssconf.nodeList);
   const placement = await queryResourcePlacement(env, TIMEOUT_MS);
-  const { pacemaker } = findNode(cluster, me);
-  const pacemakerName = pacemaker?.name ?? '';
-
-  let migration: ShutdownFacts['migration'] = 'not-wanted';
-  if (migrationMs !== undefined) {
-    migration = pacemaker?.attributes[SHUTDOWN_ALLOWED_ATTRIBUTE] === id ? 'ended' : 'open';
-  }
-
-  if (cluster.answer.kind !== 'ok' || placement === undefined) {
-    return { standstill: 'Pacemaker does not answer', hasAgents: false, master: 'none', migration };
-  }
+  if (cluster.answer.kind !== 'ok' || placement === undefined) return PACEMAKER_IS_SILENT;
 
   return {
     isBeingFenced: isBeingFenced(cluster, me),
@@ -229,8 +270,29 @@ async function observeDeparture(shutdown: Shutdown): Promise<ShutdownFacts> {
     hasAgents: placement.instances.some(
       ({ nodes, unmanaged, blocked }) => nodes.includes(pacemakerName) && !unmanaged && !blocked,
     ),
-    master: locateMasterRole(shutdown, cluster, placement, pacemakerName),
-    migration,
+    master: locateMasterRole(shutdown, cluster, placement),
+    hasMigrationEnded: findNode(cluster, me).pacemaker?.attributes[SHUTDOWN_ALLOWED_ATTRIBUTE] === id,
+    ...(await observeOtherNodes(shutdown, cluster)),
+  };
+}
+
+/** Finds out which other nodes stay up, and which go down together with this one. */
+async function observeOtherNodes(
+  { env, me }: Shutdown,
+  cluster: ClusterSnapshot,
+): Promise<Pick<ShutdownFacts, 'isAnyNodeStaying' | 'unfinishedNodes' | 'keepsQuorum'>> {
+  const others = cluster.states.filter(({ node, state }) => node !== me && state === 'member');
+  const leaving = others.filter(isRebootingOrPoweringOff);
+  const unfinished = leaving.filter(
+    ({ pacemaker }) => pacemaker?.attributes[GUESTS_ENDED_ATTRIBUTE] === undefined,
+  );
+
+  const votes = await queryVotes(env);
+  const off = [me, ...leaving.map(({ node }) => node)];
+  return {
+    isAnyNodeStaying: others.some(isMemberAndNotShuttingDown),
+    unfinishedNodes: unfinished.map(({ node }) => node),
+    keepsQuorum: votes.kind !== 'unknown' && keepsQuorumWithout(votes.value, cluster, off),
   };
 }
 
@@ -248,10 +310,9 @@ function explainStandstill({ quorum, fenceEvents }: ClusterState): string | unde
 
 /** Determines whether the master role runs on another node, is still moving, or has nowhere to go. */
 function locateMasterRole(
-  { env, ssconf, me }: Shutdown,
+  { env, ssconf, me, pacemakerName }: Shutdown,
   cluster: ClusterSnapshot,
   placement: ResourcePlacement,
-  pacemakerName: string,
 ): ShutdownFacts['master'] {
   // The role has moved only if both Ganeti and Pacemaker show it on another node. ssconf alone may name a
   // master that is shutting down too, or has not finished its failover.

@@ -25,6 +25,9 @@ export const SHUTTING_DOWN_ATTRIBUTE = 'ganeti-going-down';
  */
 export const SHUTDOWN_ALLOWED_ATTRIBUTE = 'ganeti-may-go-down';
 
+/** The attribute that a node sets during its shutdown, once its guests have migrated or shut down. */
+export const GUESTS_ENDED_ATTRIBUTE = 'ganeti-guests-ended';
+
 /** The attribute that a node has while a fault of a disk, a daemon or the network makes it unfit as master. */
 export const UNHEALTHY_NODE_ATTRIBUTE = 'ganeti-sick';
 

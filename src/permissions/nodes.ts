@@ -3,6 +3,7 @@
 import type { Attempt, Failure } from '../env/attempt.ts';
 import type { CommandOutcome, Env } from '../env/env.ts';
 import { restartDaemon } from '../ganeti/changes/daemons.ts';
+import { pressPowerButton } from '../ganeti/changes/guests.ts';
 import {
   finalizeMigrationTarget,
   killGuestOn,
@@ -53,6 +54,15 @@ export function standByForShutdown(
   name: string,
 ): Promise<Attempt> {
   return runIfAllowed(env, permissionContext, 'go-down', () => setTransientStandby(env, name));
+}
+
+/** Asks a guest on this node to shut down, because the node is going down. */
+export function askGuestToShutDown(
+  env: Env,
+  permissionContext: PermissionContextFor<'go-down'>,
+  instance: string,
+): Promise<Attempt> {
+  return runIfAllowed(env, permissionContext, 'go-down', () => pressPowerButton(env, instance));
 }
 
 /** Runs the administrator's command on a node that a rolling maintenance has emptied. */

@@ -62,7 +62,7 @@ const SCENARIOS: Readonly<
   'start-instance': { automatic: 'notify/a-crash-counts-although-one-pass-got-no-answer', person: REPAIR },
   'stop-instance': { automatic: REINSTALL, person: MAINTENANCE },
   'move-instance': {
-    automatic: 'maintenance/with-a-tag-the-instances-leave-before-a-plain-reboot-and-return',
+    automatic: 'maintenance/the-instances-leave-before-a-plain-reboot-and-return',
     rehearsal: REHEARSAL,
     person: MAINTENANCE,
   },

@@ -125,7 +125,7 @@ const TAGS = [
   'ocf:node-offline:max:1',
   'ocf:node-offline:max:1/3',
   'ocf:node-offline:evidence:lost',
-  'ocf:node-offline:on-shutdown:migrate',
+  'ocf:node-offline:on-shutdown:stay',
   'ocf:node-offline:on-return:readmit',
   'ocf:ganeti-master:mode:full',
   'ocf:ganeti-node:mode:full',

@@ -226,6 +226,7 @@ const CIB_ENTRIES = {
   'ganeti-sick': 'When the node became unable to work as master.',
   'ganeti-going-down': 'The node is about to shut down.',
   'ganeti-may-go-down': 'The master has nothing left to migrate from the node.',
+  'ganeti-guests-ended': 'The node is shutting down, and no longer waits for its guests.',
 };
 
 function list(names: readonly string[]): string {

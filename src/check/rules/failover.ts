@@ -1,6 +1,5 @@
 // The checks of `gnt-ha check` that predict the recovery from each node's failure.
 
-import { readShutdownMigrationTimeoutMs } from '../../cluster/rules/pass-settings.ts';
 import { areRepairsLeftToHarep } from '../../cluster/rules/protection.ts';
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
@@ -8,9 +7,8 @@ import { shell } from '../../env/quote.ts';
 import { hasUnacceptedFailoverRisk } from '../../health/rules/instances.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
-import { advise, adviseCommands, formatRemedy, type Remedy } from '../../problems/remedy.ts';
+import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
-import { getStorageKind } from '../../repair/rules/diagnose.ts';
 import { lacksFailoverPolicy, readRepairPolicyFromTags } from '../../repair/rules/policy.ts';
 import {
   createUnprotectedTagMatcher,
@@ -18,7 +16,6 @@ import {
   type InstanceFailoverPrediction,
   mayFailOverDespiteRisk,
 } from '../../repair/rules/prediction.ts';
-import { listHarepSuspensionCommands } from '../../repair/rules/repairs-off.ts';
 import { CLUSTER_POLICY_SOURCE, UNPROTECTED_INSTANCE_TAG } from '../../repair/tags.ts';
 import { INSPECT_PACEMAKER_ADVICE, PING_LUXID_ADVICE } from './advice.ts';
 import {
@@ -274,37 +271,8 @@ function assessMaintenance(facts: CheckFactsOnMaster): Finding {
   if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', PING_LUXID_ADVICE);
   return (
     mergeHealthProblemsToFinding(facts, createProblemCodePredicate(Reason.nodeInMaintenance)) ??
-    findMigrationsPreventedByHarep(facts) ??
     ok('no node is in maintenance or in a rehearsal')
   );
-}
-
-/**
- * Warns if guests are configured to migrate before a shutdown, but harep keeps their node from being drained.
- * Scenario: `a-reboot-drains-no-node-while-harep-is-active`.
- */
-function findMigrationsPreventedByHarep({ snapshot, master }: CheckFactsOnMaster): Finding | undefined {
-  const { clusterTags } = snapshot.ssconf;
-  const migratesBeforeShutdown = readShutdownMigrationTimeoutMs(clusterTags) !== undefined;
-  if (!migratesBeforeShutdown || !areRepairsLeftToHarep(clusterTags)) return undefined;
-
-  const { repairs } = master;
-  if (repairs.kind === 'unknown') {
-    return unknown(
-      'it is not known whether harep would keep guests from migrating before a shutdown',
-      advise('See the check "instances"'),
-    );
-  }
-
-  const { instances, nowMs } = repairs.value;
-  const withStorage = instances.map((instance) => ({ ...instance, storage: getStorageKind(instance) }));
-  const suspensions = listHarepSuspensionCommands(repairs.value, withStorage, nowMs);
-  if (suspensions.length === 0) return undefined;
-
-  return warning('a shutdown would stop guests instead of migrating them, because harep is active', [
-    ...adviseCommands('Before each shutdown, run', suspensions),
-    ...advise('To accept this', 'gnt-ha setup --set nodes.on-shutdown=stay'),
-  ]);
 }
 
 function assessSimulations({ master: { readiness } }: CheckFactsOnMaster): Finding {

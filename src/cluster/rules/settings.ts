@@ -116,9 +116,9 @@ export const SETTINGS = {
     tag: 'ocf:node-offline:on-shutdown:',
     type: 'choice',
     values: ['stay', 'migrate', 'failover'],
-    default: 'stay',
+    default: 'migrate',
     description:
-      'What happens to the instances of a node that is shut down or rebooted. stay: they stop with the node. migrate: they migrate first, and return after its boot. failover: the node is fenced if it stays down, and they start elsewhere.',
+      'What happens to the instances of a node that is shut down or rebooted. migrate: they migrate if they can, and return after its boot; the others are shut down. stay: all are shut down, and wait for the node. failover: all are shut down, and start elsewhere if the node stays down and has been fenced.',
   },
   'nodes.shutdown-timeout': {
     tag: 'ocf:node-offline:shutdown-timeout:',

@@ -1,5 +1,6 @@
-// Resumes a guest on this node, or ends its backup.
+// Resumes a guest on this node, asks it to shut down, or ends its backup.
 
+import { type Attempt, DONE, failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { readFileOrEmpty } from '../../env/process.ts';
 import { queryQemuState, runQmpCommands } from '../qmp.ts';
@@ -14,6 +15,12 @@ export async function resumePausedQemu(env: Env, name: string): Promise<boolean>
 
   const after = await queryQemuState(env, name);
   return after?.status === 'running';
+}
+
+/** Presses the ACPI power button of a guest. ganeti-kvmd does not take what follows for a user's shutdown. */
+export async function pressPowerButton(env: Env, name: string): Promise<Attempt> {
+  const returns = await runQmpCommands(env, name, ['system_powerdown']);
+  return returns.length > 0 ? DONE : failure(`the QEMU of ${name} does not answer`);
 }
 
 const TRANSFERS_DIR = '/var/run/ganeti/import-export';

@@ -127,6 +127,17 @@ export function planMovesOffNode(facts: MaintenanceFacts): DeparturePlan {
   return { moves, left };
 }
 
+/** Whether an instance has a node to migrate to, or may have one when its current job has ended. */
+export function mayAnyInstanceMigrate(facts: MaintenanceFacts): boolean {
+  const isAnyBusy = facts.instances.some(
+    ({ primary, storage, state }) =>
+      primary === facts.node.name && storage !== 'local' && state.kind === 'busy',
+  );
+  return (
+    isAnyBusy || [...placeInstances(facts.places, listMigrationRequests(facts)).values()].some(hasTargetNode)
+  );
+}
+
 function hasTargetNode(placement: PlacementResult | undefined): boolean {
   return placement?.kind === 'fits' && placement.node !== undefined;
 }

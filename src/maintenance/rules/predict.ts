@@ -42,9 +42,8 @@ export function predictNodeEvacuation(
  * Fails if harep would react to the drain of the node.
  * Scenario: `a-maintenance-begins-only-while-harep-is-suspended`.
  * Scenario: `a-suspended-cluster-does-not-hide-a-policy-that-harep-obeys`.
- * Scenario: `a-reboot-drains-no-node-while-harep-is-active`.
  */
-export function checkHarepIsSuspended({ harepSuspensions = [] }: MaintenanceFacts): Attempt {
+function checkHarepIsSuspended({ harepSuspensions = [] }: MaintenanceFacts): Attempt {
   if (harepSuspensions.length === 0) return DONE;
 
   const remedy = adviseCommands('To suspend harep until you remove the tag', harepSuspensions);

@@ -2,6 +2,8 @@
 // service.
 
 import type { Device } from '../../drbd/rules/device.ts';
+import type { QemuState } from '../../ganeti/qmp.ts';
+import { toGuestProcessState } from '../../instances/rules/state.ts';
 
 /** The state of the cluster as a node sees it during its own shutdown. */
 export interface ShutdownFacts {
@@ -15,13 +17,14 @@ export interface ShutdownFacts {
    * Where the master role is: fully started `elsewhere`, still `moving`, or `none` if no node can take it.
    */
   readonly master: 'elsewhere' | 'moving' | 'none';
-  /**
-   * The progress of migrating this node's instances:
-   * - `not-wanted`: migration at shutdown is not configured.
-   * - `open`: the master has not finished.
-   * - `ended`: the master has migrated all that it can.
-   */
-  readonly migration: 'not-wanted' | 'open' | 'ended';
+  /** Whether the master has migrated all instances of this node that it can. */
+  readonly hasMigrationEnded: boolean;
+  /** Whether some other node is a member, and is not going down. */
+  readonly isAnyNodeStaying: boolean;
+  /** The other nodes that are going down, and whose guests still migrate or shut down. */
+  readonly unfinishedNodes: readonly string[];
+  /** Whether the cluster keeps its quorum without all the nodes that are going down. */
+  readonly keepsQuorum: boolean;
 }
 
 /** The decision whether a shutdown waits or proceeds, with the reason for the log. */
@@ -30,34 +33,81 @@ export interface ShutdownDecision {
   readonly text: string;
 }
 
+/** Decides whether the guests of this node may still migrate, or must be shut down now. */
+export function decideWhetherToAwaitMigrations(facts: ShutdownFacts): ShutdownDecision {
+  const obstacle = findReasonNotToWait(facts);
+  if (obstacle !== undefined) return obstacle;
+
+  // Scenario: `all-nodes-that-are-powered-off-together-wait-only-for-their-guests`.
+  if (!facts.isAnyNodeStaying) return { kind: 'go', text: 'no other node stays up' };
+  if (facts.master === 'none') return { kind: 'go', text: 'no other node can be master' };
+  if (facts.hasMigrationEnded) return { kind: 'go', text: 'the master has nothing more to migrate' };
+  return { kind: 'wait', text: 'the master migrates the instances of this node' };
+}
+
 /**
- * Decides whether this node may continue its shutdown, in which systemd stops Ganeti and Pacemaker in
- * parallel. Before that:
+ * Decides whether this node, whose guests have left or ended, may continue its shutdown, in which systemd
+ * stops Ganeti and Pacemaker in parallel. Before that:
  * - The master role must have moved, because the next master needs this node's confd and noded to take over.
  * - Our resource agents must have stopped, or they would report Ganeti's stopped daemons as failed.
- * - The instances must have migrated, if that is configured.
+ * - If quorum ends with the nodes that go down, the guests of all of them must have ended. Without quorum, a
+ *   watchdog resets their node, nothing migrates, and storage on the nodes stops answering.
  * Scenario: `the-master-role-moves-before-a-plain-reboot`.
+ * Scenario: `all-nodes-that-are-powered-off-together-wait-only-for-their-guests`.
  */
-export function decideWhetherShutdownMustWait({
-  isBeingFenced,
-  standstill,
-  hasAgents,
-  master,
-  migration,
-}: ShutdownFacts): ShutdownDecision {
+export function decideWhetherShutdownMustWait(facts: ShutdownFacts): ShutdownDecision {
+  const { hasAgents, master, unfinishedNodes, keepsQuorum } = facts;
+  const obstacle = findReasonNotToWait(facts);
+  if (obstacle !== undefined) return obstacle;
+
+  if (hasAgents) return { kind: 'wait', text: 'Pacemaker stops the agents of this node' };
+  if (master === 'moving') return { kind: 'wait', text: 'another node becomes master' };
+  if (!keepsQuorum && unfinishedNodes.length > 0) {
+    return { kind: 'wait', text: `no guest runs on ${unfinishedNodes.join(', ')}` };
+  }
+
+  return { kind: 'go', text: master === 'none' ? 'no other node can be master' : 'another node is master' };
+}
+
+function findReasonNotToWait({ isBeingFenced, standstill }: ShutdownFacts): ShutdownDecision | undefined {
   // Some BMCs turn "off" into a press of the power button. The fencing then waits for this shutdown, and
   // Pacemaker moves nothing before that fencing has ended.
   // Scenario: `a-shutdown-does-not-wait-while-its-node-is-being-fenced`.
   if (isBeingFenced) return { kind: 'go', text: 'it is being fenced' };
 
-  if (standstill !== undefined) return { kind: 'go', text: `nothing moves, because ${standstill}` };
-  if (hasAgents) return { kind: 'wait', text: 'Pacemaker stops the agents of this node' };
-  if (master === 'moving') return { kind: 'wait', text: 'another node becomes master' };
-  if (master === 'none') return { kind: 'go', text: 'no other node can be master' };
-  if (migration === 'open') return { kind: 'wait', text: 'the master migrates the instances of this node' };
+  return standstill === undefined ? undefined : { kind: 'go', text: `nothing moves, because ${standstill}` };
+}
 
-  const text = migration === 'ended' ? 'the master has nothing more to migrate' : 'another node is master';
-  return { kind: 'go', text };
+/** What a node knows about one of its KVM guests. */
+export interface LocalGuestFacts {
+  /** The state of its QEMU, or undefined if that does not answer. */
+  readonly qemu: QemuState | undefined;
+  readonly hasProcess: boolean;
+  readonly hasAcpi: boolean;
+}
+
+/**
+ * What a node that goes down does about a guest:
+ * - `ask`: it presses the guest's power button, and waits.
+ * - `wait`: it waits until the guest has arrived, has left, or answers.
+ * - `paused`, `no-acpi`: the guest cannot shut down, so waiting is useless.
+ * - `ended`: the guest is off, or runs on another node.
+ */
+export type GuestShutdownStep = 'ask' | 'wait' | 'paused' | 'no-acpi' | 'ended';
+
+/**
+ * Decides what a node that goes down does about one of its guests.
+ *
+ * A paused guest is not resumed, because it may be a stale second copy. A migration is not canceled, because a
+ * cancellation in its last moment lets both ends run. The guest shuts down on whichever end has it.
+ */
+export function decideGuestShutdownStep({ qemu, hasProcess, hasAcpi }: LocalGuestFacts): GuestShutdownStep {
+  if (qemu === undefined) return hasProcess ? 'wait' : 'ended';
+  if (qemu.status === 'running') return hasAcpi ? 'ask' : 'no-acpi';
+
+  const activity = toGuestProcessState(qemu);
+  if (activity === 'sent' || qemu.status === 'shutdown') return 'ended';
+  return activity === 'paused' ? 'paused' : 'wait';
 }
 
 /**
@@ -95,6 +145,8 @@ export interface NodeShutdownState {
   readonly isHealthy: boolean;
   /** Who began the node's maintenance, or undefined if it is not in maintenance. */
   readonly maintainedBy: 'shutdown' | 'person' | undefined;
+  /** Whether the node is the primary of an instance that should run. */
+  readonly hasGuests: boolean;
 }
 
 /**
@@ -110,8 +162,9 @@ export interface ShutdownAction {
  * Plans what the master does for nodes that are shutting down or have rebooted.
  *
  * Rebooted nodes return to service first, so that they can take instances from the others. A maintenance that
- * an administrator has begun is left alone.
+ * an administrator has begun is continued if guests remain, but is never ended.
  * Scenario: `a-plain-reboot-does-not-end-the-maintenance-of-an-administrator`.
+ * Scenario: `a-reboot-during-an-unfinished-maintenance-migrates-the-rest`.
  */
 export function planShutdownActions(
   nodes: readonly NodeShutdownState[],
@@ -124,8 +177,9 @@ export function planShutdownActions(
     if (isBack && !isPaused) duties.push({ node: name, kind: 'off' });
   }
 
-  for (const { name, isWaiting, maintainedBy } of nodes) {
-    const mayEmpty = !isPaused && maintainedBy !== 'person';
+  for (const { name, isWaiting, maintainedBy, hasGuests } of nodes) {
+    const isEmptiedByPerson = maintainedBy === 'person' && !hasGuests;
+    const mayEmpty = !isPaused && !isEmptiedByPerson;
     if (isWaiting) duties.push({ node: name, kind: mayEmpty ? 'on' : 'release' });
   }
 

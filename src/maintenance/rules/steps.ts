@@ -27,7 +27,7 @@ import type {
   MaintenanceFacts,
   NodeUnderMaintenance,
 } from './facts.ts';
-import { planMovesBackToNode, planMovesOffNode } from './moves.ts';
+import { mayAnyInstanceMigrate, planMovesBackToNode, planMovesOffNode } from './moves.ts';
 import { describeResyncs } from './resync.ts';
 import { formatRollingMaintenanceTag, hasInstanceStoppedTag, parseTemporaryMoveTags } from './tags.ts';
 
@@ -59,6 +59,20 @@ export function explainWaitForJobQueue(
   return `job ${job.id} ${parenthesize(job.summary.join(', '))} has to end first`;
 }
 
+/**
+ * Returns the jobs that a maintenance may have to wait for. A shutdown does not wait for a backup: it queues its
+ * own jobs behind it, and the maintenance daemon then ends the backup as it does for a failover.
+ * Scenario: `a-backup-is-ended-so-that-guests-migrate-before-a-reboot`.
+ */
+export function listAwaitedJobs(
+  jobs: readonly UnfinishedJob[],
+  isShutdown: boolean,
+): readonly UnfinishedJob[] {
+  const isBackup = ({ summary }: UnfinishedJob): boolean =>
+    summary.every((op) => op.startsWith('BACKUP_EXPORT'));
+  return isShutdown ? jobs.filter((job) => !isBackup(job)) : jobs;
+}
+
 /** The next step in beginning or ending the maintenance of a node. */
 export type MaintenanceStep =
   /** Sets the maintenance tag, along with the `before` tags that record the node's earlier state. */
@@ -80,11 +94,15 @@ export function decideEnterMaintenance(facts: MaintenanceFacts): MaintenanceStep
   const { node, busy, isShutdown = false } = facts;
   const obstacle = findEmptyingObstacle(facts);
   if (obstacle !== undefined) return obstacle;
-  if (busy !== undefined) return { kind: 'wait', text: busy };
 
-  // Ganeti cannot drain the master, so a master is only tagged, and is drained after its role has moved.
-  const needsDrain = !node.drained && !node.isMaster;
-  if (!isInMaintenance(node.tags) || needsDrain) return planMark(node, isShutdown);
+  // A drain costs the node its copy of Ganeti's configuration, so a shutdown avoids a useless one.
+  // Scenario: `a-guest-that-cannot-migrate-is-shut-down-and-returns-with-its-node`.
+  if (isShutdown && !isInMaintenance(node.tags) && !mayAnyInstanceMigrate(facts)) {
+    return findNeededCopy(facts) ?? { kind: 'done', left: planMovesOffNode(facts).left };
+  }
+
+  if (busy !== undefined) return { kind: 'wait', text: busy };
+  if (!isInMaintenance(node.tags) || needsDrain(facts)) return planMark(facts);
 
   if (node.isMaster) {
     const isRoleMoving = node.standby || isShutdown;
@@ -167,10 +185,19 @@ function refuseOrWait(refusal: PermissionRefusal, { tags, isMaster }: NodeUnderM
   };
 }
 
-function planMark(
-  { isMaster, drained, standby, tags }: NodeUnderMaintenance,
-  isShutdown: boolean,
-): MaintenanceStep {
+/**
+ * Whether the node has yet to be drained. Ganeti cannot drain the master, so a master is only tagged, and is
+ * drained after its role has moved. A shutdown does without the drain if harep would react to it.
+ * Scenario: `a-reboot-drains-no-node-while-harep-is-active`.
+ */
+function needsDrain({ node, isShutdown, harepSuspensions = [] }: MaintenanceFacts): boolean {
+  const isLeftUndrained = isShutdown === true && harepSuspensions.length > 0;
+  return !node.drained && !node.isMaster && !isLeftUndrained;
+}
+
+function planMark(facts: MaintenanceFacts): MaintenanceStep {
+  const { node, isShutdown = false } = facts;
+  const { drained, standby, tags } = node;
   const before: string[] = [];
   if (!isInMaintenance(tags)) {
     if (drained) before.push(WAS_DRAINED_TAG);
@@ -178,7 +205,7 @@ function planMark(
     if (standby && !isShutdown) before.push(WAS_STANDBY_TAG);
   }
 
-  const drain = !isMaster && !drained;
+  const drain = needsDrain(facts);
   return { kind: 'mark', drain, before, text: drain ? 'it is drained' : 'its maintenance begins' };
 }
 

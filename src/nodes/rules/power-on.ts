@@ -21,7 +21,6 @@ import { formatTime } from '../../env/format.ts';
 import { findLastFencing } from '../../pacemaker/fencing.ts';
 import { predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
-import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import { findMarkOfflineJobsWithoutPowerOff, hasUnfinishedJob } from './jobs.ts';
 import { isOfflineJobDueOrPending } from './offline.ts';
 import type { NodePassPlan } from './plan.ts';
@@ -148,7 +147,7 @@ function findReasonToStayOff(state: ClusterNode, snapshot: NodesSnapshot): strin
 
   const record = snapshot.returns?.causes.findLast(({ node }) => node === state.node);
   const causes = [determineOutageCause(state.fencings), record?.cause];
-  const isResting = isInMaintenance(entry?.tags) || state.pacemaker?.maintenance || state.pacemaker?.standby;
+  const isResting = state.pacemaker?.maintenance || state.pacemaker?.standby;
   if (causes.includes('down') || isResting) return 'it may be off on purpose';
 
   const lastMs = findEarlierPowerOnMs(state, snapshot);

@@ -15,7 +15,7 @@ import {
   type OfflineCause,
   type OfflineCauseRecord,
 } from '../../pacemaker/return-records.ts';
-import { FENCING_REHEARSAL_TAG, isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
+import { FENCING_REHEARSAL_TAG, isInMaintenanceByHand } from '../../state/maintenance-tags.ts';
 
 /** The minimum time between two automatic returns. A node that fails twice a day needs an administrator. */
 export const MIN_RETURN_INTERVAL_MS = 24 * 60 * 60 * 1000;
@@ -117,8 +117,7 @@ export function findAdministratorClaim(
 
   const entry = snapshot.ganeti?.nodes.find(({ name }) => name === state.node);
   const tags = entry?.tags ?? [];
-  const isMaintainedByHand = isInMaintenance(tags) && !tags.includes(SHUTDOWN_TAG);
-  if (isMaintainedByHand || tags.includes(FENCING_REHEARSAL_TAG)) return claim('planned-work');
+  if (isInMaintenanceByHand(tags) || tags.includes(FENCING_REHEARSAL_TAG)) return claim('planned-work');
 
   const cause = entry && findOfflineCause(entry, snapshot);
   if (cause !== undefined && cause !== 'lost' && cause !== 'down') return claim(cause);

@@ -234,7 +234,7 @@ const TABLE = {
     person: ['maintenance-mode', 'newer-master'],
   },
   'go-down': {
-    does: 'put this node into standby and stop its unused DRBD devices at a shutdown, or switch it off if it is being fenced',
+    does: 'put this node into standby and stop its guests and unused DRBD devices at a shutdown, or switch it off if it is being fenced',
     automatic: ['observe-only'],
   },
   'run-on-node': {

@@ -294,6 +294,7 @@ export function collectRecoveryJobs(
     jobs: new Map([
       ...findOfflineJobsAwaitedByHarep(facts, onDeadNode),
       ...findRecoveryJobs(facts, submitted, guests),
+      ...findJobsAwaitedByShutdowns(facts),
     ]),
     stranded: listStrandedJobs(facts, plan, guests),
   };
@@ -326,6 +327,23 @@ function findOfflineJobsAwaitedByHarep(
   for (const { name, primary } of onDeadNode) {
     const job = facts.nodes.get(primary)?.offlineBy;
     if (job !== undefined) jobs.set(job, name);
+  }
+  return jobs;
+}
+
+/**
+ * Returns our jobs that empty a node which is going down. If they do not run soon, its guests are shut down.
+ * Scenario: `a-backup-is-ended-so-that-guests-migrate-before-a-reboot`.
+ */
+function findJobsAwaitedByShutdowns(facts: RepairFacts): FailureRecoveryJobs['jobs'] {
+  const jobs = new Map<number, string>();
+  const ownJobs = facts.jobs.filter(({ status, source }) => status === 'unfinished' && source === 'gnt-ha');
+  const leaving = facts.instances.filter(({ primary }) => facts.nodes.get(primary)?.isGoingDown);
+
+  // Each of these jobs begins by tagging the node. The one that drains it concerns no instance.
+  for (const { id, others = [], instances } of ownJobs) {
+    const guest = leaving.find(({ primary }) => others.includes(`node ${primary}`));
+    if (guest !== undefined) jobs.set(id, instances[0] ?? guest.name);
   }
   return jobs;
 }

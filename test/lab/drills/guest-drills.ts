@@ -30,7 +30,8 @@ export interface HostRoles {
 type Place =
   | keyof HostRoles
   | readonly [keyof HostRoles, keyof HostRoles]
-  | { readonly on: keyof HostRoles; readonly access: CephAccess };
+  | { readonly on: keyof HostRoles; readonly access: CephAccess }
+  | { readonly on: keyof HostRoles; readonly isLocal: true };
 
 /** The place of each guest, by guest name. */
 export type Placement = Readonly<Record<string, Place>>;
@@ -133,7 +134,7 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<HostR
   const existing = await listInstances(lab, master);
   const wanted = Object.entries(placement).map(([name, place]): NewGuest => {
     if (typeof place === 'string') return { name, host: hosts[place] };
-    if ('access' in place) return { name, host: hosts[place.on], access: place.access };
+    if ('on' in place) return { ...place, name, host: hosts[place.on] };
     return { name, host: hosts[place[0]], secondary: hosts[place[1]] };
   });
 

@@ -249,7 +249,7 @@ const TAGS_OF_EXAMPLES = [
   'ocf:check:accept:dns',
   'ocf:check:accept:no-notifications',
   'ocf:node-offline:on-return:readmit',
-  'ocf:node-offline:on-shutdown:migrate',
+  'ocf:node-offline:on-shutdown:stay',
   'ocf:node-offline:shutdown-timeout:900',
   'ocf:node-offline:use-poweroff',
   'ocf:repair:storage:san:shared',

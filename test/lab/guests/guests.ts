@@ -20,6 +20,8 @@ export {
 export interface NewGuest extends Pick<NewInstance, 'name' | 'host' | 'secondary' | 'tags'> {
   /** The way in which a guest on Ceph reaches its image. Default: kernelspace. */
   readonly access?: CephAccess;
+  /** Whether the disk is a file on the host itself, so that the guest cannot migrate. */
+  readonly isLocal?: boolean;
 }
 
 /**
@@ -42,6 +44,7 @@ export async function addGuests(lab: Lab, guests: readonly NewGuest[]): Promise<
 function chooseDisk(lab: Lab, guest: NewGuest): Pick<NewInstance, 'template' | 'disk'> {
   const { secondary, access = 'kernelspace' } = guest;
   if (secondary !== undefined) return { template: 'drbd' };
+  if (guest.isLocal) return { template: 'file' };
   if (!hasCeph(lab)) return { template: 'sharedfile' };
   if (access === 'ext') return { template: 'ext', disk: { provider: 'librbd', access: 'userspace' } };
   return { template: 'rbd', disk: { access } };

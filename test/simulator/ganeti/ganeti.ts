@@ -15,7 +15,7 @@ import { createCopies } from './instances.ts';
 import { openSocket } from './luxi.ts';
 import { settleMirrors } from './mirrors.ts';
 import { writeConfigFiles } from './network.ts';
-import { openQmpSocket } from './noded-guests.ts';
+import { addQmpSocketFiles, openQmpSocket } from './noded-guests.ts';
 import { answerConfdPacket, answerTcp } from './ports.ts';
 import { addComputedProcFiles, endAllDaemons } from './processes.ts';
 import { createGanetiPrograms } from './programs.ts';
@@ -99,7 +99,7 @@ function installPrograms(ganeti: Ganeti): void {
 
   world.services.push({
     unix: (host, path) =>
-      openSocket(ganeti, ganeti.hostState(host), path) ?? openQmpSocket(ganeti.hostState(host), path),
+      openSocket(ganeti, ganeti.hostState(host), path) ?? openQmpSocket(ganeti, ganeti.hostState(host), path),
     udp: (to, port, payload) => answerConfdPacket(ganeti, ganeti.hostState(to), port, payload),
     tcp: (to, port, from) => answerTcp(ganeti, ganeti.hostState(to), port, ganeti.hostState(from)),
   });
@@ -209,4 +209,5 @@ function installFiles(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configurat
   disk.put('/etc/hosts', `${nodes.join('')}${config.cluster.master_ip} ${config.cluster.cluster_name}\n`);
   writeConfigFiles(ganetiHost, config);
   addComputedProcFiles(ganeti, ganetiHost);
+  addQmpSocketFiles(ganetiHost);
 }

@@ -145,6 +145,28 @@ export function shutDownFromInside(ganeti: Ganeti, ganetiHost: GanetiHost, name:
   ganetiHost.userDown.add(name);
 }
 
+/** The default time from the power button until a guest is off. */
+const GUEST_SHUTDOWN_MS = 1_000;
+
+/** Lets a guest react to its power button. If it migrates meanwhile, it ends on its new host. */
+export function beginGuestShutdown(ganeti: Ganeti, name: string): void {
+  const qemu = ganeti.hosts
+    .map(({ guests }) => guests.get(name))
+    .find((found) => found?.status === 'running');
+  if (qemu === undefined || qemu.isShuttingDown === true) return;
+
+  qemu.isShuttingDown = true;
+  ganeti.world.clock.after(ganeti.faults.shutdownMs?.[name] ?? GUEST_SHUTDOWN_MS, () => {
+    for (const ganetiHost of ganeti.hosts) {
+      const found = ganetiHost.guests.get(name);
+      if (found?.status !== 'running' || found.isShuttingDown !== true) continue;
+
+      killGuest(ganeti, ganetiHost, name, 'shuts down cleanly');
+      ganetiHost.poweredOff.add(name);
+    }
+  });
+}
+
 /** Ends all guests and DRBD devices of a host that has lost its power, without notice to their peers. */
 export function endGuests(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   for (const name of [...ganetiHost.guests.keys()]) killGuest(ganeti, ganetiHost, name, 'dies with its host');
@@ -269,6 +291,7 @@ function completeTransfer(ganeti: Ganeti, { name, from, to, source }: Transfer, 
   ganeti.world.log(from.host, `${name} migrates live to ${to.host.name}`);
 
   target.startsPaused = startsPaused;
+  target.isShuttingDown = source.isShuttingDown === true;
   target.status = status === 'running' ? 'paused' : status;
   if (status === 'running' && !startsPaused) {
     runGuest(ganeti, to, name, target);

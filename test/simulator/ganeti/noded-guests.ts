@@ -7,14 +7,14 @@ import type {
   GuestsHookRequest,
   ShellAnsweredHookRequest,
 } from '../../../src/ganeti/guests-hook.ts';
-import type { QemuState } from '../../../src/ganeti/qmp.ts';
+import { KVM_DIR, type QemuState } from '../../../src/ganeti/qmp.ts';
 import { assessDiskRequests } from '../../../src/instances/rules/disk-failures.ts';
 import { instanceOfDisk, MIGRATION_PORT, toVolumeName, VOLUME_GROUP } from './config-file.ts';
 import { listUsedDisks } from './disk-locks.ts';
 import { wipeDrbdDevice } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
 import { listStorage } from './equipment.ts';
-import { failTransfer, stopGuest, wakeGuest } from './guests.ts';
+import { beginGuestShutdown, failTransfer, stopGuest, wakeGuest } from './guests.ts';
 import type { Ganeti, GanetiHost, Qemu } from './state.ts';
 
 /**
@@ -188,20 +188,34 @@ function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
   return [...formatDevices(ganeti, ganetiHost), ...contents, 'complete'].join('\\n');
 }
 
+/** Lists the QMP socket of each guest, as Ganeti creates it. */
+export function addQmpSocketFiles({ host, guests }: GanetiHost): void {
+  const folder = `${KVM_DIR}/ctrl`;
+  host.disk.computedFolders.set(
+    folder,
+    () => new Map([...guests.keys()].map((name) => [`${folder}/${name}.qmp`, ''])),
+  );
+}
+
 /**
- * Opens a guest's QMP socket, which answers the three commands of `queryQemuState`. Returns undefined for other
- * paths.
+ * Opens a guest's QMP socket, which answers the three commands of `queryQemuState`, and obeys
+ * `system_powerdown`. Returns undefined for other paths.
  */
-export function openQmpSocket({ guests }: GanetiHost, path: string): NetResult<SocketStream> | undefined {
-  const qemu = guests.get(/\/ctrl\/(.+)\.qmp$/.exec(path)?.[1] ?? '');
+export function openQmpSocket(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  path: string,
+): NetResult<SocketStream> | undefined {
+  const name = /\/ctrl\/(.+)\.qmp$/.exec(path)?.[1] ?? '';
+  const qemu = ganetiHost.guests.get(name);
   if (qemu === undefined) return undefined;
 
+  const write = (text: string): void => {
+    if (text.includes('system_powerdown')) beginGuestShutdown(ganeti, name);
+  };
   const returns = [{}, { status: qemu.migration }, { status: qemu.status }];
   const value = returns.map((result) => `${JSON.stringify({ return: result })}\n`).join('');
-  return {
-    kind: 'ok',
-    value: { write: () => {}, read: async () => ({ kind: 'ok', value }), close: () => {} },
-  };
+  return { kind: 'ok', value: { write, read: async () => ({ kind: 'ok', value }), close: () => {} } };
 }
 
 const pids = new WeakMap<Qemu, number>();

@@ -86,6 +86,8 @@ export interface Qemu {
   status: 'running' | 'inmigrate' | 'postmigrate' | 'paused' | 'prelaunch' | 'io-error';
   /** Whether QEMU's command line has `-S`, which the target of a migration inherits. */
   startsPaused?: boolean;
+  /** Whether the guest has noticed its power button. */
+  isShuttingDown?: boolean;
   /** QEMU's `MigrationStatus`. */
   migration?: 'active' | 'completed' | 'failed';
   /** The outgoing migration, while the process sends its memory. */
@@ -255,6 +257,8 @@ export interface GanetiFaults {
   postHookMs?: Readonly<Record<string, number>>;
   /** The time that noded needs to start an instance, by the instance's full name. */
   startMs?: ReadonlyMap<string, number>;
+  /** The time that a guest needs to shut down after its power button, by the instance's full name. */
+  shutdownMs?: Readonly<Record<string, number>>;
   /** How long each node needs to say which files and how much free memory it has. */
   surveyMs?: number;
   /** The storage that hangs (see `identifyStorage`), except while the instance `server` runs. */

@@ -118,6 +118,14 @@ export const instanceVerbs: Verbs = {
       ganeti.faults.startMs = new Map(ganeti.faults.startMs).set(fullName, parseDurationArgument(duration));
     },
   },
+  'shutdown-takes': {
+    usage: 'INSTANCE DURATION',
+    description: 'the guest needs DURATION to shut down when its node goes down; initially 1s',
+    act: ({ ganeti }, [name = '', duration = '']) => {
+      const fullName = findEntry(ganeti.instances(), name).name;
+      ganeti.faults.shutdownMs = { ...ganeti.faults.shutdownMs, [fullName]: parseDurationArgument(duration) };
+    },
+  },
   'storage-hangs': {
     usage: 'INSTANCE [INSTANCE]',
     description: 'the pool or folder of the first instance hangs, except while the second, its server, runs',

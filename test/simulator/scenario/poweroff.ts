@@ -13,7 +13,7 @@ export function powerOffBySystemd(
 ): void {
   world.start(host, {
     vars: {},
-    timeoutMs: 27 * 60_000,
+    timeoutMs: 29 * 60_000,
     run: async (env) => {
       const run: typeof env.run = async (command) => {
         if (command.args.includes('list-jobs')) return exited(0, '512 poweroff.target start waiting\n');

@@ -109,7 +109,9 @@ it('a count is smaller than a fraction if there are enough nodes', () => {
 it('on-shutdown selects what its one timeout limits, and the safest of several values counts', () => {
   const timesWith = (...words: string[]) =>
     [readShutdownMigrationTimeoutMs, readShutdownFencingDelayMs].map((read) => read(words.map(tagOf)));
-  assert.deepEqual(timesWith('shutdown-timeout:120'), [undefined, undefined]);
+  assert.deepEqual(timesWith(), [600_000, undefined]);
+  assert.deepEqual(timesWith('shutdown-timeout:120'), [120_000, undefined]);
+  assert.deepEqual(timesWith('on-shutdown:stay', 'on-shutdown:migrate'), [undefined, undefined]);
   assert.deepEqual(timesWith('on-shutdown:migrate', 'on-shutdown:failover'), [600_000, undefined]);
   assert.deepEqual(timesWith('on-shutdown:migrate', 'shutdown-timeout:3600'), [1_500_000, undefined]);
   assert.deepEqual(timesWith('on-shutdown:failover', 'shutdown-timeout:60', 'shutdown-timeout:3600'), [

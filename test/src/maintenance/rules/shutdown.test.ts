@@ -1,11 +1,15 @@
-// Tests which DRBD devices a node gives up before it goes down, and when it skips its shutdown.
+// Tests what a node waits for before it goes down, which DRBD devices it gives up, and when it skips its shutdown.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseDevices } from '../../../../src/drbd/rules/device.ts';
 import {
+  decideGuestShutdownStep,
+  decideWhetherShutdownMustWait,
+  decideWhetherToAwaitMigrations,
   isImmediatePowerOffDue,
   listDrbdMinorsSafeToDisconnect,
+  type ShutdownFacts,
 } from '../../../../src/maintenance/rules/shutdown.ts';
 
 test('a node that goes down leaves a mirror only if the guest runs elsewhere, on a good disk', () => {
@@ -30,4 +34,63 @@ test('a node skips its shutdown only for a fencing that is not delayed, and neve
   for (const change of [{ isBeingFenced: false }, { isFencingDelayed: true }, { isPoweringOff: false }]) {
     assert.equal(isImmediatePowerOffDue({ ...fenced, ...change }), false);
   }
+});
+
+const REBOOT: ShutdownFacts = {
+  standstill: undefined,
+  hasAgents: false,
+  master: 'elsewhere',
+  hasMigrationEnded: false,
+  isAnyNodeStaying: true,
+  unfinishedNodes: [],
+  keepsQuorum: true,
+};
+
+test('guests wait for their migration only while the cluster can still carry it out', () => {
+  const decide = (change: Partial<ShutdownFacts>) =>
+    decideWhetherToAwaitMigrations({ ...REBOOT, ...change }).kind;
+  assert.equal(decide({}), 'wait');
+  assert.equal(decide({ master: 'moving' }), 'wait');
+
+  assert.equal(decide({ hasMigrationEnded: true }), 'go');
+  assert.equal(decide({ isAnyNodeStaying: false, hasAgents: true }), 'go');
+  assert.equal(decide({ master: 'none' }), 'go');
+  assert.equal(decide({ standstill: 'this partition has no quorum' }), 'go');
+  assert.equal(decide({ isBeingFenced: true }), 'go');
+});
+
+test('a node waits for the guests of another only if their shutdowns end the quorum', () => {
+  const decide = (change: Partial<ShutdownFacts>) =>
+    decideWhetherShutdownMustWait({ ...REBOOT, ...change }).kind;
+  assert.equal(decide({ unfinishedNodes: ['h2'], keepsQuorum: false }), 'wait');
+  assert.equal(decide({ unfinishedNodes: ['h2'], keepsQuorum: false, master: 'none' }), 'wait');
+
+  assert.equal(decide({ unfinishedNodes: ['h2'] }), 'go');
+  assert.equal(decide({ keepsQuorum: false }), 'go');
+});
+
+test('only a running guest gets the power button, and only one that can still end is awaited', () => {
+  const cases = [
+    ['running', undefined, 'ask'],
+    ['running', 'active', 'ask'],
+    ['inmigrate', undefined, 'wait'],
+    ['finish-migrate', 'active', 'wait'],
+    ['postmigrate', 'completed', 'ended'],
+    ['shutdown', undefined, 'ended'],
+    ['paused', undefined, 'paused'],
+    ['io-error', undefined, 'paused'],
+  ] as const;
+
+  for (const [status, migration, step] of cases) {
+    const qemu = { name: 'web', status, migration, hasRuntime: true };
+    assert.equal(decideGuestShutdownStep({ qemu, hasProcess: true, hasAcpi: true }), step, status);
+  }
+});
+
+test('a silent QEMU is awaited as long as its process exists, but a guest without ACPI is not', () => {
+  assert.equal(decideGuestShutdownStep({ qemu: undefined, hasProcess: true, hasAcpi: true }), 'wait');
+  assert.equal(decideGuestShutdownStep({ qemu: undefined, hasProcess: false, hasAcpi: true }), 'ended');
+
+  const qemu = { name: 'web', status: 'running', hasRuntime: true };
+  assert.equal(decideGuestShutdownStep({ qemu, hasProcess: true, hasAcpi: false }), 'no-acpi');
 });
