@@ -130,13 +130,13 @@ export const RECORDS: TagGroup = {
       formatInstanceMovedTag('INSTANCE'),
       NODE,
       MAINTENANCE,
-      'This instance was moved or stopped for maintenance on this node.',
+      'This instance was moved or stopped for maintenance on this node. A name that is unusual or too long for a tag is replaced by `+` and its SHA-256 hash.',
     ),
     ours(
       formatInstanceStoppedTag('INSTANCE'),
       NODE,
       MAINTENANCE,
-      'This instance was stopped for maintenance on this node.',
+      'This instance was stopped for maintenance on this node. The name is written as in `moved`.',
     ),
     ours(
       'ocf:maintenance:home:NODE',
