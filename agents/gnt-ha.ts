@@ -10,7 +10,7 @@ export async function main(args: readonly string[]): Promise<void> {
   const mayContainSecrets = args.some((word) => /^--(?:fence-option|notify)/.test(word));
   if (mayContainSecrets) process.title = 'gnt-ha setup';
 
-  const { runCommandLine } = await import('../src/cli/main.ts');
+  const { describeInternalError, runCommandLine } = await import('../src/cli/main.ts');
   const log = (level: string, message: string): void => {
     if (level !== 'debug') process.stderr.write(`${level.toUpperCase()}: ${message}\n`);
   };
@@ -20,6 +20,12 @@ export async function main(args: readonly string[]): Promise<void> {
 
   // Exit quietly when the reader of our output, such as `head`, has gone away.
   process.stdout.on('error', () => process.exit(EXIT_BROKEN_PIPE));
+
+  // An error in a timer or in a promise that nobody awaits does not reach `runCommandLine`.
+  process.on('uncaughtException', (error) => {
+    write('stderr', `${describeInternalError(error)}\n`);
+    process.exit(1);
+  });
 
   const version = `${project.version}\nNode.js ${process.versions.node}, OpenSSL ${process.versions.openssl}`;
 

@@ -176,7 +176,7 @@ async function findNewJobs(env: Env, before: readonly InstanceJob[]): Promise<re
 }
 
 function readJobIds(outcome: CommandOutcome | Failure): readonly number[] {
-  const line = 'stdout' in outcome ? /^Got job IDs (.+)$/m.exec(outcome.stdout)?.[1] : undefined;
+  const line = 'stdout' in outcome ? /^Got job IDs ([\d, ]+)$/m.exec(outcome.stdout)?.[1] : undefined;
   return line?.split(', ').map(Number) ?? [];
 }
 

@@ -2,6 +2,7 @@
 
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { formatTime } from '../env/format.ts';
+import type { RefusedInstance } from '../ganeti/instances.ts';
 import { MAINTD_REASON_TRAIL_TEXT } from '../ganeti/job-preconditions.ts';
 import { isInstanceObservedHealthy, toInstanceStateForDisplay } from '../instances/rules/health.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
@@ -50,6 +51,8 @@ export interface BalancingFacts {
   readonly lastMs: number;
   /** The full names of instances that must stay, because they moved recently or some node cannot run them. */
   readonly pinned: ReadonlySet<string>;
+  /** The instances that `facts` lacks. They must stay, too. */
+  readonly refused?: readonly RefusedInstance[];
 }
 
 /** One call of hbal. hbal balances a single node group, and groups do not affect each other. */
@@ -80,7 +83,10 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
     const excluded = instances.filter((instance) => !mayMove(instance)).map((instance) => instance.name);
     const nodeCount = online.get(uuid)?.length ?? 0;
     if (nodeCount >= 2 && movable.length > 0) {
-      const args = [...listArguments(settings, name, nodeCount), ...selectInstances(movable, excluded)];
+      const args = [
+        ...listArguments(settings, name, nodeCount),
+        ...selectInstances(movable, excluded, input),
+      ];
       runs.push({ group: name, args });
     }
   }
@@ -220,9 +226,14 @@ function listArguments(
   return args;
 }
 
-/** Returns the arguments that keep hbal from moving the excluded instances. */
-function selectInstances(movable: readonly string[], excluded: readonly string[]): readonly string[] {
-  if (!excluded.every(canBeNamedToHbal)) return ['--select-instances', movable.join(',')];
+/** Returns the arguments that keep hbal from moving the excluded and the refused instances. */
+function selectInstances(
+  movable: readonly string[],
+  excluded: readonly string[],
+  { refused = [] }: BalancingFacts,
+): readonly string[] {
+  const canExclude = refused.length === 0 && excluded.every(canBeNamedToHbal);
+  if (!canExclude) return ['--select-instances', movable.join(',')];
   return excluded.length === 0 ? [] : ['--exclude-instances', excluded.join(',')];
 }
 

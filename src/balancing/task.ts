@@ -69,7 +69,8 @@ export class BalanceTask implements PeriodicTask<RepairPassReport> {
     if (this.#input === undefined) {
       if (pass === undefined) return this.#describeWait(BALANCING_NOT_ALLOWED_TEXT);
 
-      const input = { settings, facts: pass.facts, plan: pass.plan, lastMs: this.#lastMs };
+      const { facts, refused } = pass;
+      const input = { settings, facts, refused, plan: pass.plan, lastMs: this.#lastMs };
       const plan = planBalancing({ ...input, pinned: new Set() });
       if (plan.kind === 'wait') return this.#describeWait(plan.because);
 

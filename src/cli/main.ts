@@ -2,7 +2,10 @@
 
 import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
-import { replaceControlCharacters } from '../env/format.ts';
+import { errorMessageOf, replaceControlCharacters } from '../env/format.ts';
+import { quoteLog } from '../ganeti/start-errors.ts';
+import { Reason } from '../problems/codes.ts';
+import { formatProblem } from '../problems/problem.ts';
 import { checkCommand } from './check.ts';
 import { fenceCommand } from './fence.ts';
 import { EXIT_STATUS_HELP, FIRST_STEPS_HELP, findHelp } from './help.ts';
@@ -174,14 +177,25 @@ async function runParsedCommand(
   command: Command,
   io: CommandIo,
 ): Promise<number> {
-  const result = await subcommand.run(env, command, io).catch((error: unknown) => {
-    if (error instanceof CommanderError || subcommand.usageCode === undefined) throw error;
+  try {
+    const result = await subcommand.run(env, command, io);
+    if (typeof result === 'number') return result;
+    return result.kind === 'failed' ? printErrorAndReturnExitCode(io, result.message) : 0;
+  } catch (error) {
+    if (error instanceof CommanderError) throw error;
 
-    // Node.js would exit with 1, which a monitoring system takes for a mere warning.
-    io.print(`UNKNOWN: ${String(error)}\n`);
+    const text = describeInternalError(error);
+    if (subcommand.usageCode === undefined) return printErrorAndReturnExitCode(io, text);
+
+    // A monitoring system takes the exit code 1 for a mere warning.
+    io.print(`UNKNOWN: ${text}\n`);
     return subcommand.usageCode;
-  });
+  }
+}
 
-  if (typeof result === 'number') return result;
-  return result.kind === 'failed' ? printErrorAndReturnExitCode(io, result.message) : 0;
+/** Describes an unexpected error of a command in one line, without a stack trace. */
+export function describeInternalError(error: unknown): string {
+  const cause = quoteLog(errorMessageOf(error));
+  const text = `gnt-ha has met an internal error: ${cause}. Its work may be half done, so see gnt-ha status`;
+  return formatProblem({ code: Reason.internalError, text });
 }

@@ -5,7 +5,7 @@ import { hasQuorum, permissionContextFromSnapshot } from '../cluster/rules/snaps
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { resolveNames } from '../ganeti/names.ts';
-import { readSsconfLinesOrEmpty } from '../ganeti/ssconf.ts';
+import { readInstanceNames } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { HA_NOT_SET_UP_PROBLEM } from '../health/rules/health.ts';
 import {
@@ -78,10 +78,7 @@ async function recover(
   }
 
   const { found: nodes, wrong } = resolveNames(typed, status.snapshot.ssconf.nodeList);
-  const instances = resolveNames(
-    options.ignoreInstance ?? [],
-    readSsconfLinesOrEmpty(env.files, 'instance_list'),
-  );
+  const instances = resolveNames(options.ignoreInstance ?? [], readInstanceNames(env.files));
   const unknownNames = [
     ...wrong.map((name) => `node name "${name}"`),
     ...instances.wrong.map((name) => `instance name "${name}"`),

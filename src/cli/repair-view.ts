@@ -1,9 +1,12 @@
 // The plan of the repairs, as `gnt-ha repair`, `gnt-ha status --all` and `gnt-ha why` show it.
 
 import { formatTime, formatTruncatedList } from '../env/format.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import { toInstanceStateForDisplay } from '../instances/rules/health.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
 import { getRemedy } from '../problems/problem.ts';
+import { DEFAULT_REMEDIES } from '../problems/remedies.ts';
 import { ensureFullStop, formatRemedy, formatRemedyLines, type Remedy } from '../problems/remedy.ts';
 import {
   type InstanceRepairPlan,
@@ -78,7 +81,25 @@ export function toRepairPlanView(plan: RepairPlan, facts: RepairFacts): RepairPl
 }
 
 /** Prepares the plan for one instance for display. */
-export function toInstanceRepairView(
+export function toInstanceRepairView(plan: InstanceRepairPlan, facts: RepairFacts): InstanceView {
+  const { instance, state, policy } = plan;
+  return isolateInstance(
+    () => describeInstance(plan, facts),
+    (because) => ({ ...NOTHING_KNOWN, instance, state, because, policy }),
+  );
+}
+
+const NOTHING_KNOWN = {
+  remedy: DEFAULT_REMEDIES[Reason.internalError],
+  observed: 'unknown',
+  mirror: 'unknown',
+  next: { kind: 'none' },
+  sinceMs: null,
+  jobs: [],
+  unfinished: [],
+} as const;
+
+function describeInstance(
   plan: InstanceRepairPlan,
   { jobs, nodes, permissionContext }: RepairFacts,
 ): InstanceView {

@@ -5,7 +5,7 @@ import type { Env } from '../env/env.ts';
 import { errorMessageOf } from '../env/format.ts';
 import { readConfig } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
-import { readSsconfLinesOrEmpty } from '../ganeti/ssconf.ts';
+import { readInstanceNames } from '../ganeti/ssconf.ts';
 import { inspectMasterRole } from '../health/inspect.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
@@ -82,7 +82,7 @@ export async function gatherWhyCommandFacts(
 function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
   const config = readConfig(env).value;
   const primaries = new Map<string, string | undefined>();
-  for (const name of readSsconfLinesOrEmpty(env.files, 'instance_list')) primaries.set(name, undefined);
+  for (const name of readInstanceNames(env.files)) primaries.set(name, undefined);
 
   if (config !== undefined) {
     for (const { name, primary_node } of config.instances()) {

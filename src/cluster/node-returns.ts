@@ -2,7 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { listNodesWithSilentDevices } from '../fencing/backoff.ts';
-import { readSsconfLinesOrEmpty, type Ssconf } from '../ganeti/ssconf.ts';
+import { readInstanceNames, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import { readOfflineCauseRecords, readPowerOnRecords } from '../pacemaker/return-records.ts';
 import { readRepairState } from '../state/repair-state.ts';
@@ -62,7 +62,7 @@ async function areInstancesLeftWithoutMaster(
 ): Promise<boolean> {
   const state = findNodeState(cluster, ssconf.masterNode);
   if (state === 'member' || state === 'lost' || !hasQuorum(cluster)) return false;
-  if (readSsconfLinesOrEmpty(env.files, 'instance_list').length === 0) return false;
+  if (readInstanceNames(env.files).length === 0) return false;
 
   const placement = await queryResourcePlacement(env, PLACEMENT_TIMEOUT_MS);
   const successors = findMasterSuccessors(ssconf, cluster, placement);

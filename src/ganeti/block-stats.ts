@@ -19,19 +19,25 @@ export const DISK_REQUEST_COUNT_SCHEMA = v.object({
 /** How many requests of one kind have failed and succeeded on one disk since its QEMU process started. */
 export type DiskRequestCount = v.InferOutput<typeof DISK_REQUEST_COUNT_SCHEMA>;
 
-const BLOCK_STATS = v.array(
-  v.object({
-    device: v.optional(DISK_NAME, ''),
-    'node-name': v.optional(DISK_NAME, ''),
-    stats: v.object({
-      wr_operations: COUNT,
-      flush_operations: COUNT,
-      rd_operations: COUNT,
-      failed_wr_operations: COUNT,
-      failed_flush_operations: COUNT,
-      failed_rd_operations: COUNT,
+/** The most drives of one QEMU. Ganeti allows 16 disks. Without a limit, one QEMU could fill the node's answer. */
+const MAX_DRIVES = 64;
+
+const BLOCK_STATS = v.pipe(
+  v.array(
+    v.object({
+      device: v.optional(DISK_NAME, ''),
+      'node-name': v.optional(DISK_NAME, ''),
+      stats: v.object({
+        wr_operations: COUNT,
+        flush_operations: COUNT,
+        rd_operations: COUNT,
+        failed_wr_operations: COUNT,
+        failed_flush_operations: COUNT,
+        failed_rd_operations: COUNT,
+      }),
     }),
-  }),
+  ),
+  v.maxLength(MAX_DRIVES),
 );
 
 /** The names that QEMU and Ganeti give to CD and floppy drives. */

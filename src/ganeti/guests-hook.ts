@@ -4,15 +4,20 @@
 import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
 import { sendHookRequest } from './hooks.ts';
+import { canGanetiRunName } from './names.ts';
 import { type NodedEndpoint, SLOW_CALL_TIMEOUT_MS } from './noded.ts';
 import { QEMU_STATE_SCHEMA } from './qmp.ts';
 
 const MINOR = v.pipe(v.number(), v.integer(), v.minValue(0));
 
-const INSTANCE_NAME = v.pipe(v.string(), v.regex(/^\w[\w.-]*$/));
+const INSTANCE_NAME = v.pipe(v.string(), v.check(canGanetiRunName));
 
-/** The paths of disk files, by instance name. */
-const DISK_FILES = v.record(INSTANCE_NAME, v.array(v.string()));
+const DISK_FILE_ENTRIES = v.array(v.tuple([INSTANCE_NAME, v.array(v.string())]));
+
+/** The paths of disk files, by instance name. `v.record` would drop an instance named `constructor`. */
+const DISK_FILES = v.custom<Readonly<Record<string, readonly string[]>>>(
+  (value) => value instanceof Object && v.is(DISK_FILE_ENTRIES, Object.entries(value)),
+);
 
 const VOLUME_PATH = /^\w[\w.+-]*\/\w[\w.+-]*$/;
 
@@ -132,8 +137,11 @@ const GENERATION = v.object({
 /** What the hook prints for each request. */
 const GUESTS_ANSWERS = {
   'report-guests': v.object({
-    /** The state of each QEMU that answers within `QMP_TIMEOUT_MS`. */
-    guests: v.array(QEMU_STATE_SCHEMA),
+    /**
+     * The state of each QEMU that answers within `QMP_TIMEOUT_MS`. An invalid state leaves only the name, so
+     * that it does not hide the node's other guests.
+     */
+    guests: v.array(v.union([QEMU_STATE_SCHEMA, v.object({ name: v.string() })])),
     /** Instances that their users have shut down, as ganeti-kvmd noted it. */
     userDown: v.array(v.string()),
     /** Instances that have switched themselves off, for whatever reason. */

@@ -29,6 +29,11 @@ export function asRecord(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null ? { ...value } : {};
 }
 
+/** Returns any JSON value as text. `String` would throw for an object with a member named `toString`. */
+export function asText(value: unknown): string {
+  return typeof value === 'object' ? (tryOrUndefined(() => JSON.stringify(value)) ?? '') : String(value);
+}
+
 /**
  * Serializes a value as JSON in printable ASCII.
  *

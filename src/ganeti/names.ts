@@ -1,4 +1,4 @@
-// Compares node names, and maps the names in Ganeti to those in Pacemaker.
+// Compares and checks names, and maps the node names in Ganeti to those in Pacemaker.
 
 import { advise, type Remedy, RUN_ON_MASTER } from '../problems/remedy.ts';
 
@@ -18,18 +18,36 @@ export function normalizeNodeNameCase(listed: readonly string[], name: string): 
 
 /**
  * Expands a typed name, such as `h3`, to its entry in `names`, such as `h3.example.com`. Returns undefined if
- * the name is unknown or ambiguous.
+ * the name is unknown or ambiguous. The rule is Ganeti's (lib/utils/text.py, MatchNameComponent).
  *
  * Use it for names in Ganeti jobs too. A job keeps the typed name until it starts (observed with Ganeti
  * 3.0.2).
  */
 export function resolveName(typed: string, names: readonly string[]): string | undefined {
   // A rename can make two instances whose names differ only in case.
-  const exact = names.includes(typed) ? typed : names.find((name) => isSameNode(name, typed));
-  if (exact !== undefined) return exact;
+  if (typed !== '' && names.includes(typed)) return typed;
 
-  const [only, ...more] = names.filter((name) => isSameNode(name.split('.')[0] ?? '', typed));
+  const sameButForCase = names.filter((name) => isSameNode(name, typed));
+  const longer = names.filter(
+    (name) => name[typed.length] === '.' && isSameNode(name.slice(0, typed.length), typed),
+  );
+  const [only, ...more] = sameButForCase.length > 0 ? sameButForCase : longer;
   return more.length === 0 ? only : undefined;
+}
+
+/** The longest file name on Linux, in bytes. */
+export const MAX_INSTANCE_NAME_BYTES = 255;
+
+/**
+ * Whether Ganeti could run an instance of this name.
+ *
+ * A rename without a name check accepts any text (lib/cmdlib/instance.py, LUInstanceRename). But each hypervisor
+ * keeps a file that is named after the instance, so a name that is no file name cannot run. All other names are
+ * left to Ganeti, because the further limits depend on the hypervisor.
+ */
+export function canGanetiRunName(name: string): boolean {
+  const fits = Buffer.byteLength(name) <= MAX_INSTANCE_NAME_BYTES;
+  return fits && name.isWellFormed() && !/^\.{0,2}$|[/\0]/.test(name);
 }
 
 /** The Pacemaker node attribute in which an administrator can set the node's Ganeti name. */

@@ -8,6 +8,7 @@ import { type GanetiConfig, readConfig, type StoredDisk } from './config.ts';
 import type { InstancePlacementConfig } from './guest-config.ts';
 import { sendHookRequest } from './hooks.ts';
 import { hasThirdPartyInstanceHooks } from './job-preconditions.ts';
+import { toAsciiJson } from './json.ts';
 import { callNodedFunction, type NodedEndpoint } from './noded.ts';
 import { listSharedDisks, type SharedDisks } from './shared-disks.ts';
 import { probePaths, STORAGE_PROBE_FAILURE_SCHEMA, USED_MOUNT_SCHEMA } from './storage-probe.ts';
@@ -219,8 +220,22 @@ export function readFreeHugeMemory(env: Pick<Env, 'files'>, paths: readonly stri
   return (pages * pageKib) / 1_024;
 }
 
-/** How many paths go into one request, which must fit into an environment variable of 128 KiB. */
-const PATHS_PER_REQUEST = 500;
+/** How many bytes of paths go into one request, which must fit into an environment variable of 128 KiB. */
+const BYTES_PER_REQUEST = 100_000;
+
+/** Whether a file could have this path. Linux limits a path to 4,095 bytes. */
+function isPossiblePath(path: string): boolean {
+  return Buffer.byteLength(path) < 4_096 && !path.includes('\0') && path.isWellFormed();
+}
+
+function splitIntoRequests(paths: readonly string[]): readonly (readonly string[])[] {
+  let bytes = 0;
+  const byRequest = Map.groupBy(paths, (path) => {
+    bytes += toAsciiJson(path).length + 1;
+    return Math.floor(bytes / BYTES_PER_REQUEST);
+  });
+  return [...byRequest.values()];
+}
 
 /** A node's noded, with the timeout of each call. */
 type TimedEndpoint = NodedEndpoint & { readonly timeoutMs: number };
@@ -281,19 +296,18 @@ async function askForPaths(
   const waitMs = noded.timeoutMs / 3;
   const reports: UnmetRequirementsReport[] = [];
 
-  for (let first = 0; first < paths.length; first += PATHS_PER_REQUEST) {
-    const request = {
-      kind: 'report-equipment',
-      paths: paths.slice(first, first + PATHS_PER_REQUEST),
-      waitMs,
-    };
+  // One instance's parameter must not make the request fail for all.
+  const impossible = paths.filter((path) => !isPossiblePath(path));
+
+  for (const part of splitIntoRequests(paths.filter(isPossiblePath))) {
+    const request = { kind: 'report-equipment', paths: part, waitMs };
     const answer = await sendHookRequest(noded, NODE_CHECK_HOOK_NAME, request, EQUIPMENT);
     if (answer.kind === 'failed') return answer;
     reports.push(answer.value);
   }
 
   const value = {
-    missing: reports.flatMap(({ missing }) => missing),
+    missing: [...impossible, ...reports.flatMap(({ missing }) => missing)],
     unanswered: reports.flatMap(({ unanswered = [] }) => unanswered),
     pathFailures: reports.flatMap(({ pathFailures = [] }) => pathFailures),
     mounts: reports.flatMap(({ mounts = [] }) => mounts),

@@ -1,6 +1,7 @@
 // Builds the opcodes of all jobs that ganeti-ha submits.
 
 import { asList } from './json.ts';
+import { canGanetiRunName } from './names.ts';
 
 /** Why a job exists. Ganeti stores this with the job, and copies it to the jobs that this job submits. */
 export interface JobReason {
@@ -87,15 +88,18 @@ const NAME_PARAMETER = /^(name|instance_name|node_names?|nodes|pnode|remote_node
 /**
  * Throws InvalidNameInOpcodeError if a node, instance or group name in the parameters is malformed.
  *
- * An empty name would make OP_OOB_COMMAND act on every node. A name with spaces could be several names.
+ * An empty name would make OP_OOB_COMMAND act on every node. A node name with spaces could be several names. An
+ * instance may have any name that Ganeti can run, because Ganeti looks for an exact match first.
  */
 function checkNames(opId: string, parameters: OpcodeParameters): void {
-  const names = Object.entries(parameters)
-    .filter(([key]) => NAME_PARAMETER.test(key))
-    .flatMap(([, value]) => value);
+  for (const [key, value] of Object.entries(parameters)) {
+    if (!NAME_PARAMETER.test(key)) continue;
 
-  for (const name of names.map(String)) {
-    if (!/^\w[\w.-]*$/.test(name)) throw new InvalidNameInOpcodeError(opId, name);
+    const isOfInstance = key === 'instance_name' || parameters.kind === 'instance';
+    for (const name of [value].flat().map(String)) {
+      const isValid = isOfInstance ? canGanetiRunName(name) : /^\w[\w.-]*$/.test(name);
+      if (!isValid) throw new InvalidNameInOpcodeError(opId, name);
+    }
   }
 }
 

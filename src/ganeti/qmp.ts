@@ -29,6 +29,9 @@ export const QEMU_STATE_SCHEMA = v.object({
 
 export type QemuState = v.InferOutput<typeof QEMU_STATE_SCHEMA>;
 
+/** The state of a QEMU, or only its name if it has given an invalid answer. Such a QEMU may run its guest. */
+export type QemuReport = QemuState | Pick<QemuState, 'name'>;
+
 /**
  * The timeout for a QMP session. It can be short although QEMU serves one client at a time, because Ganeti's
  * own calls occupy the socket for only milliseconds.
@@ -44,7 +47,7 @@ const MAX_QMP_LENGTH = 500_000;
 const WORD = v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/));
 
 const RETURNS = v.tuple([
-  v.object({ status: v.optional(WORD), 'total-time': v.optional(v.number()) }),
+  v.object({ status: v.optional(WORD), 'total-time': v.optional(v.pipe(v.number(), v.finite())) }),
   v.object({ status: WORD }),
 ]);
 
@@ -65,7 +68,7 @@ export function readQemuPid(env: Env, name: string): number | undefined {
  */
 export async function queryQemuState(env: Env, name: string): Promise<QemuState | undefined> {
   const answer = await queryQemu(env, name, []);
-  return answer?.state;
+  return answer === 'invalid' ? undefined : answer?.state;
 }
 
 /** The state of a QEMU with the counts of its disk requests, which are undefined if QEMU did not give them. */
@@ -74,13 +77,15 @@ export interface QemuStateAndCounts {
   readonly counts: readonly DiskRequestCount[] | undefined;
 }
 
-/** Returns the state and the block statistics of an instance's QEMU, or undefined if it gives no state. */
+/** Returns the state and the block statistics of an instance's QEMU, or undefined if it does not answer. */
 export async function queryQemuStateAndCounts(
   env: Env,
   name: string,
-): Promise<QemuStateAndCounts | undefined> {
+): Promise<QemuStateAndCounts | 'invalid' | undefined> {
   const answer = await queryQemu(env, name, ['query-blockstats']);
-  return answer && { state: answer.state, counts: parseBlockStats(answer.furtherReturns[0]) };
+  if (answer === undefined || answer === 'invalid') return answer;
+
+  return { state: answer.state, counts: parseBlockStats(answer.furtherReturns[0]) };
 }
 
 /** Asks a QEMU for its state, and then runs further commands, whose failure does not affect the state. */
@@ -88,7 +93,7 @@ async function queryQemu(
   env: Env,
   name: string,
   furtherCommands: readonly string[],
-): Promise<{ state: QemuState; furtherReturns: readonly unknown[] } | undefined> {
+): Promise<{ state: QemuState; furtherReturns: readonly unknown[] } | 'invalid' | undefined> {
   const pid = readQemuPid(env, name);
   // Do not query a QEMU that is suspended by a signal. It cannot answer, and waiting for the timeout would
   // delay every poll of the guests, and with it the recovery of guests on any node.
@@ -97,7 +102,7 @@ async function queryQemu(
 
   const returns = await runQmpCommands(env, name, ['query-migrate', 'query-status', ...furtherCommands]);
   const parsed = v.safeParse(RETURNS, returns);
-  if (!parsed.success) return undefined;
+  if (!parsed.success) return returns.length === 0 ? undefined : 'invalid';
 
   const [{ status: migration, 'total-time': transferMs }, { status }] = parsed.output;
   const state = {

@@ -1,6 +1,7 @@
 // Finds in Ganeti's configuration where the disks on shared storage are kept.
 
 import type { GanetiConfig, StoredDisk, StoredInstance } from './config.ts';
+import { asText } from './json.ts';
 
 /** Where a disk on shared storage is kept. */
 export type SharedDisk =
@@ -51,13 +52,13 @@ function mayKeepLock({ kind }: SharedDisk, { hypervisor }: StoredInstance): bool
  */
 function findCephPool({ cluster, nodegroups }: GanetiConfig, disk: StoredDisk, group: string): string {
   const groupPool = nodegroups[group]?.diskparams?.rbd?.pool ?? cluster.diskparams?.rbd?.pool ?? 'rbd';
-  return String(disk.params?.pool ?? groupPool);
+  return asText(disk.params?.pool ?? groupPool);
 }
 
 /** Returns a disk parameter such as `pool` or `rbd_pool`. Other parameters are left out, as they may be secret. */
 function findProviderPool({ params }: StoredDisk): string | undefined {
   const parameter = Object.entries(params ?? {}).find(([key]) => key.endsWith('pool'));
-  return parameter && String(parameter[1]);
+  return parameter && asText(parameter[1]);
 }
 
 /** Returns where these disks of an instance in the node group `group` are kept. Local disks are left out. */

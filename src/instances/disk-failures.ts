@@ -4,7 +4,8 @@
 import type { Env } from '../env/env.ts';
 import { DISK_FAILURES_FILE } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
-import { type QemuState, queryQemuStateAndCounts } from '../ganeti/qmp.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
+import { type QemuReport, type QemuState, queryQemuStateAndCounts } from '../ganeti/qmp.ts';
 import { readStateFile } from '../state/state-file.ts';
 import { assessDiskRequests, type LastDiskFailure } from './rules/disk-failures.ts';
 
@@ -18,16 +19,25 @@ interface GuestRecords extends Pick<QemuState, 'name' | 'pid'> {
  *
  * @param names All instances that have a QEMU on this node.
  */
-export async function queryGuestsWithDiskFailures(env: Env, names: readonly string[]): Promise<QemuState[]> {
-  const answers = await Promise.all(names.map((name) => queryQemuStateAndCounts(env, name)));
+export async function queryGuestsWithDiskFailures(env: Env, names: readonly string[]): Promise<QemuReport[]> {
+  const answers = await Promise.all(
+    names.map((name) =>
+      isolateInstance(
+        () => queryQemuStateAndCounts(env, name),
+        () => 'invalid' as const,
+      ),
+    ),
+  );
   const uptimeMs = readUptimeMs(env) ?? 0;
 
   const file = readStateFile<{ guests: GuestRecords[] }>(env, DISK_FAILURES_FILE, { guests: Array.isArray });
   const stored = file?.guests ?? [];
   const updated = new Map(stored.map((guest) => [guest.name, guest]));
 
-  const states: QemuState[] = [];
-  for (const { state, counts } of answers.filter((answer) => answer !== undefined)) {
+  const states: QemuReport[] = names
+    .filter((_, index) => answers[index] === 'invalid')
+    .map((name) => ({ name }));
+  for (const { state, counts } of answers.filter((answer) => typeof answer === 'object')) {
     if (counts === undefined) {
       states.push({ ...state, diskFailures: null });
       continue;

@@ -114,7 +114,7 @@ function listPoweredOff({ files }: Env): string[] {
   // Consider only the instances that still have a KVM runtime file, because a shutdown by Ganeti removes it.
   const names = files
     .list(`${KVM_DIR}/conf`)
-    .map((file) => /^(.+)\.runtime$/.exec(file)?.[1])
+    .map((file) => /^(.+)\.runtime$/s.exec(file)?.[1])
     .filter((name) => name !== undefined);
 
   return names.filter((name) => {

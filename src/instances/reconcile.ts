@@ -8,6 +8,7 @@ import {
   queryFailedInstanceJobs,
   queryJobsByInstanceAndOpcode,
 } from '../ganeti/instances.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import { startInstanceIfAdminUp } from '../ganeti/job-preconditions.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
@@ -18,7 +19,7 @@ import {
   recordUserShutdown,
 } from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
-import { submitJobs } from '../permissions/jobs.ts';
+import { type JobWithPermissionContext, submitJobs } from '../permissions/jobs.ts';
 import {
   attributeActionToFailedNodes,
   attributeActionToFencedNodes,
@@ -338,7 +339,14 @@ async function settleMigrations(
     }
   };
 
-  await Promise.all(instances.map(settle));
+  await Promise.all(
+    instances.map((instance) =>
+      isolateInstance(
+        () => settle(instance),
+        (because) => env.log('warning', `GNH431 ${instance.name}: ${because}`),
+      ),
+    ),
+  );
 }
 
 async function submitAndLog(
@@ -348,22 +356,38 @@ async function submitAndLog(
 ): Promise<void> {
   const { env, log } = request;
   const nowMs = env.clock.now();
-  const guardedJobs = jobs.map((job) => ({
-    permissionContext: permissionContextFor(job.instance, request),
-    ops: [buildOpcode(job, nowMs)],
-  }));
-  const submissions = await submitJobs(call, env, guardedJobs);
+  const warn = (job: ReconcileJob, because: string | undefined): void =>
+    env.log(
+      'warning',
+      `GNH406 ${job.instance.name}: ${describeJob(job)}. Its job was not submitted: ${because}`,
+    );
+
+  const built: (JobWithPermissionContext & { readonly job: ReconcileJob })[] = [];
+  for (const job of jobs) {
+    const permissionContext = permissionContextFor(job.instance, request);
+    isolateInstance(
+      () => {
+        built.push({ job, permissionContext, ops: [buildOpcode(job, nowMs)] });
+      },
+      (because) => warn(job, because),
+    );
+  }
+  const submissions = await submitJobs(call, env, built);
 
   const events: InstanceEvent[] = [];
-  for (const [index, job] of jobs.entries()) {
+  for (const [index, { job }] of built.entries()) {
     const submission = submissions[index];
-    const { name } = job.instance;
-    const text = describeJob(job);
-
     if (submission?.kind === 'submitted') {
-      events.push({ event: 'instance', instance: name, did: job.kind, job: submission.job, text });
+      const text = describeJob(job);
+      events.push({
+        event: 'instance',
+        instance: job.instance.name,
+        did: job.kind,
+        job: submission.job,
+        text,
+      });
     } else {
-      env.log('warning', `GNH406 ${name}: ${text}. Its job was not submitted: ${submission?.text}`);
+      warn(job, submission?.text);
     }
   }
   log(events);

@@ -3,6 +3,7 @@
 
 import { observeClusterForCli } from '../cluster/observe.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
@@ -50,7 +51,10 @@ export async function moveInstances(
   const attempts = new Map<string, Attempt>();
 
   for (const move of moves) {
-    const answer = await submitJob(call, env, permissionContext, buildJob(move, session, why));
+    const answer = await isolateInstance(
+      () => submitJob(call, env, permissionContext, buildJob(move, session, why)),
+      (text) => ({ kind: 'refused', text }) as const,
+    );
     if (answer.kind === 'submitted') {
       running.set(answer.job, move);
       if (move.text !== '') io.print(`${move.instance} ${move.text} (job ${answer.job})\n`);

@@ -113,6 +113,7 @@ export const Reason = {
   repairsOff: 'GNH415',
   repairTooSlow: 'GNH416',
   jobAborted: 'GNH417',
+  instanceRefused: 'GNH418',
   nodeFault: 'GNH420',
   diagnosisFailed: 'GNH421',
   instanceRunsTwice: 'GNH430',

@@ -110,6 +110,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH415: advise('Unless harep repairs the instances, run', 'gnt-ha setup --set repairs.enabled=true'),
   GNH416: advise('Wait if its job makes progress', 'gnt-job list --running'),
   GNH417: advise('After the recovery, read what to repeat', 'gnt-ha why GNH417'),
+  GNH418: advise('Rename, correct or remove the instance. See', 'gnt-instance list'),
   GNH420: advise('Fix the fault, then run', 'gnt-ha readmit NODE'),
   GNH421: advise('Check ganeti-noded on NODE, and the scripts in its /etc/ganeti/node-diagnose-commands.'),
   GNH430: advise('Stop one copy at once. To see which, run', 'gnt-ha why INSTANCE'),

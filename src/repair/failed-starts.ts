@@ -2,6 +2,7 @@
 
 import { mapDiskFiles } from '../ganeti/guest-config.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import { type NodedEndpoint, SLOW_CALL_TIMEOUT_MS } from '../ganeti/noded.ts';
 import { findLockKind, findQemuCause } from '../ganeti/start-errors.ts';
 import { toNodedEndpoint } from '../instances/ask-nodes.ts';
@@ -33,8 +34,13 @@ export async function explainFailedStarts(
   memory: FailedStartMemory | undefined,
 ): Promise<RepairFacts> {
   const jobsOf = groupJobsByInstance(facts.jobs);
+  // An error can be ignored here, because the planner reads the same tags and reports it.
   const starts = facts.instances.flatMap(
-    (instance) => findFailedStart(instance, jobsOf.get(instance.name)) ?? [],
+    (instance) =>
+      isolateInstance(
+        () => findFailedStart(instance, jobsOf.get(instance.name)),
+        () => undefined,
+      ) ?? [],
   );
   if (starts.length === 0) return facts;
 

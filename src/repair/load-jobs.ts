@@ -2,11 +2,13 @@
 
 import type { Env } from '../env/env.ts';
 import {
+  type ConfiguredInstance,
   type InstanceJob,
   listJobSummaries,
   queryInstanceJobsById,
   REPAIR_STEP_OPCODES,
 } from '../ganeti/instances.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { createJobShortNameExpander, type InstancesSnapshot } from '../instances/observe.ts';
 import { groupJobsByInstance, isUnrelatedWaitingJob } from '../instances/rules/jobs.ts';
@@ -53,7 +55,12 @@ export interface LoadedJobs {
    * that change.
    */
   readonly dueTags: ReadonlyMap<string, readonly string[]>;
+  /** The error of each instance whose repair tags or jobs could not be read. */
+  readonly errors: ReadonlyMap<string, string>;
 }
+
+/** Calls `read` for each instance, and notes an error instead of throwing it. */
+type InstanceReader = (read: (instance: ConfiguredInstance) => void) => void;
 
 interface JobsById {
   readonly jobs: readonly RepairJob[];
@@ -81,15 +88,25 @@ export async function loadJobs(
   const listIdsWith = (wanted: readonly string[]): readonly number[] =>
     summaries.filter(({ opcodes }) => opcodes.some((opcode) => wanted.includes(opcode))).map(({ id }) => id);
 
+  const errors = new Map<string, string>();
+  const readEach: InstanceReader = (read) => {
+    for (const instance of cluster.instances) {
+      isolateInstance<unknown>(
+        () => read(instance),
+        (because) => errors.set(instance.name, because),
+      );
+    }
+  };
+
   const stepJobs = await load(listIdsWith(REPAIR_STEP_OPCODES));
   const stepsByInstance = groupJobsByInstance(stepJobs.jobs);
-  const dueTags = await loadDueTags(load, snapshot, stepsByInstance, listIdsWith(['OP_TAGS_SET']));
+  const dueTags = await loadDueTags(load, readEach, stepsByInstance, listIdsWith(['OP_TAGS_SET']));
 
   // For each instance under repair, collect the jobs with repair opcodes and the jobs that its `pending` tags
   // list.
   const listedIds = new Set(tagJobs);
   const repairJobs: RepairJob[] = [];
-  for (const { name, tags } of cluster.instances) {
+  readEach(({ name, tags }) => {
     const records = readRepairTagState(dueTags.get(name) ?? tags);
     const { active, later } = records;
     const isDownAgain =
@@ -100,13 +117,13 @@ export async function loadJobs(
     for (const pending of [active, ...later]) {
       for (const id of pending?.jobs ?? []) listedIds.add(id);
     }
-  }
+  });
   const listed = await load([...listedIds]);
 
   const all = [...repairJobs, ...listed.jobs, ...snapshot.jobs.map(toRepairJob)];
   const unique = new Map(all.map((job) => [job.id, job]));
   const gone = listed.gone.filter((id) => !tagJobs.includes(id)).map(createGoneJob);
-  return { jobs: [...unique.values(), ...gone], dueTags };
+  return { jobs: [...unique.values(), ...gone], dueTags, errors };
 }
 
 /**
@@ -136,15 +153,15 @@ function createJobLoader(
  */
 async function loadDueTags(
   load: JobLoader,
-  { cluster }: InstancesSnapshot,
+  readEach: InstanceReader,
   stepsByInstance: ReadonlyMap<string, readonly RepairJob[]>,
   tagJobIds: readonly number[],
 ): Promise<LoadedJobs['dueTags']> {
   const deferrals: (DeferredTagChange & { name: string; tags: readonly string[] })[] = [];
-  for (const { name, tags } of cluster.instances) {
+  readEach(({ name, tags }) => {
     const deferral = findUnwrittenTagChange(tags, stepsByInstance.get(name) ?? []);
     if (deferral !== undefined) deferrals.push({ ...deferral, name, tags });
-  }
+  });
 
   const laterTagJobs = await load(tagJobIds.filter((id) => deferrals.some(({ job }) => id > job)));
   const writers = groupJobsByInstance(laterTagJobs.jobs);

@@ -44,7 +44,7 @@ interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits' | 'canFa
 /**
  * Builds the opcodes of one repair step.
  *
- * @throws OpcodeRefusedError
+ * @throws InvalidNameInOpcodeError
  */
 export function buildStepOpcodes(
   action: RepairAction,

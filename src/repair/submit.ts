@@ -1,10 +1,10 @@
 // Turns a repair plan into Ganeti jobs and submits them. docs/internals/repair.md explains their order.
 
 import type { Env } from '../env/env.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
   changeTags,
-  InvalidNameInOpcodeError,
   type JobReason,
   type Opcode,
   type TagTarget,
@@ -55,11 +55,7 @@ export interface JobRequest {
   readonly of: Omit<SubmittedRepairJob, 'job'>;
   readonly permissionContext: PermissionContext;
   readonly writesTags?: boolean;
-  /**
-   * Builds the opcodes.
-   *
-   * @throws OpcodeRefusedError
-   */
+  /** Builds the opcodes. An error refuses only this job. */
   ops(): readonly Opcode[];
 }
 
@@ -235,12 +231,10 @@ export async function submitJobRequests(
       continue;
     }
 
-    try {
-      jobs.push({ subject, permissionContext: request.permissionContext, ops: request.ops() });
-    } catch (error) {
-      if (!(error instanceof InvalidNameInOpcodeError)) throw error;
-      refused.push({ ...subject, text: error.message, known: true });
-    }
+    isolateInstance(
+      () => jobs.push({ subject, permissionContext: request.permissionContext, ops: request.ops() }),
+      (text) => refused.push({ ...subject, text, known: true }),
+    );
   }
 
   const results = await submitBuiltJobs(call, env, jobs);
@@ -262,20 +256,8 @@ async function submitBuiltJobs(
     });
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
-
-    const isRejected = error.reason === 'rejected';
-    if (!isRejected || jobs.length === 1) {
-      return jobs.map(({ subject }) => ({ ...subject, text: error.message, known: isRejected }));
-    }
+    return jobs.map(({ subject }) => ({ ...subject, text: error.message, known: false }));
   }
-
-  // luxid rejects a whole call for one bad job. Submit the jobs one by one, so that it accepts the good ones.
-  const results: SubmissionResult[] = [];
-  for (const job of jobs) {
-    const resultsOfJob = await submitBuiltJobs(call, env, [job]);
-    results.push(...resultsOfJob);
-  }
-  return results;
 }
 
 /** Returns the IDs of the jobs that luxid has accepted. */

@@ -80,6 +80,7 @@ const CODES_BY_URGENCY = [
   Reason.lastGoodCopy,
   Reason.instanceStateUnknown,
   Reason.instanceDown,
+  Reason.instanceRefused,
   Reason.invalidRepairTag,
   Reason.noResources,
   Reason.repairsStopped,
@@ -118,7 +119,9 @@ function collectReasons(
   const problems = mergeProblemsWithSameCause([
     ...failures.map(describeFailedSubmission),
     ...ofInstances.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs)),
-    ...plan.warnings.slice(0, MAX_WARNINGS),
+    ...[...Map.groupBy(plan.warnings, ({ code }) => code).values()].flatMap((same) =>
+      same.slice(0, MAX_WARNINGS),
+    ),
     ...facts.instances.map(({ observed }) => observed.diskProblem).filter((problem) => problem !== undefined),
     ...facts.instances.filter(isRuntimeFileMissing).map(describeMissingRuntime),
   ]);
@@ -127,7 +130,7 @@ function collectReasons(
 }
 
 /**
- * The most warnings about invalid tags that a repair pass reports as problems. `gnt-ha status --all` lists
+ * The most warnings of one kind that a repair pass reports as problems. `gnt-ha status --all` lists
  * all warnings.
  */
 const MAX_WARNINGS = 3;

@@ -35,8 +35,7 @@ const SUBMISSIONS = v.array(
  * Sends several jobs in one request, and returns their results in order. luxid can refuse each job
  * separately.
  *
- * @throws LuxiError, with the reason `rejected` if luxid cannot parse one of the jobs or accepts no jobs at
- *   all.
+ * @throws LuxiError, but never with the reason `rejected`.
  */
 export async function sendJobs(
   call: LuxiCall,
@@ -44,11 +43,24 @@ export async function sendJobs(
 ): Promise<readonly JobSubmissionResult[]> {
   if (jobs.length === 0) return [];
 
-  const answer = parseAnswer('SubmitManyJobs', SUBMISSIONS, await call('SubmitManyJobs', [jobs]));
-  return jobs.map((_, index) => {
-    const [isAccepted, result] = answer[index] ?? [false, 'luxid did not answer for this job'];
-    return isAccepted ? { kind: 'submitted', job: result } : { kind: 'refused', text: result };
-  });
+  try {
+    const answer = parseAnswer('SubmitManyJobs', SUBMISSIONS, await call('SubmitManyJobs', [jobs]));
+    return jobs.map((_, index) => {
+      const [isAccepted, result] = answer[index] ?? [false, 'luxid did not answer for this job'];
+      return isAccepted ? { kind: 'submitted', job: result } : { kind: 'refused', text: result };
+    });
+  } catch (error) {
+    if (!(error instanceof LuxiError) || error.reason !== 'rejected') throw error;
+    if (jobs.length === 1) return [{ kind: 'refused', text: error.message }];
+  }
+
+  // luxid rejects a whole request for one bad job. Send the jobs one by one, so that it accepts the good ones.
+  const results: JobSubmissionResult[] = [];
+  for (const job of jobs) {
+    const resultsOfJob = await sendJobs(call, [job]);
+    results.push(...resultsOfJob);
+  }
+  return results;
 }
 
 /**

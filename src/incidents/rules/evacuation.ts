@@ -1,6 +1,7 @@
 // When a node that reports a fault may be emptied, and what has to happen first.
 
 import { formatTruncatedList } from '../../env/format.ts';
+import { describeRefusedInstanceOn } from '../../ganeti/instances.ts';
 import { countAllowedOfflineNodes } from '../../nodes/rules/offline-limit.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -103,7 +104,7 @@ function findFenceObstacle(
   { script }: FaultReport,
 ): string | undefined {
   const { name, group, tags } = node;
-  const { facts, isComplete } = snapshot;
+  const { facts, refused } = snapshot;
   if (isInMaintenance(tags)) return 'it is in maintenance';
 
   const worksOnAnother = [...facts.nodes.values()].some(
@@ -117,7 +118,8 @@ function findFenceObstacle(
     return `on no other node of its group does the script ${script} find the storage working`;
   }
 
-  if (!isComplete) return 'luxid described an instance incompletely, which may be there';
+  const doubt = describeRefusedInstanceOn(name, refused);
+  if (doubt !== undefined) return doubt;
 
   const dependent = facts.instances
     .filter((instance) => mayHaveOnlyCopyOn(instance, name))

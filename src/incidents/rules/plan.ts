@@ -2,6 +2,7 @@
 
 import { formatTruncatedList } from '../../env/format.ts';
 import { shell } from '../../env/quote.ts';
+import { describeRefusedInstanceOn } from '../../ganeti/instances.ts';
 import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -429,7 +430,8 @@ function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): 
  * Completes the incidents of a node that has no instances left in Ganeti, and marks a drained node offline.
  */
 function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentHandlingStep {
-  if (!snapshot.isComplete) return wait('luxid described an instance incompletely, which may be there');
+  const doubt = describeRefusedInstanceOn(node.name, snapshot.refused);
+  if (doubt !== undefined) return wait(doubt);
 
   const completion = endIncidents(open, 'completed', `${node.name} is empty`);
   if (node.state !== 'drained') return completion;

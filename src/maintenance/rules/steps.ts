@@ -53,7 +53,9 @@ export function explainWaitForJobQueue(
     return 'the job queue is drained. Unless the master role moves now: gnt-cluster queue undrain';
   }
 
-  const job = jobs.find(({ about }) => about.some((subject) => names.includes(subject)));
+  const job = jobs.find(({ about, instances = [] }) =>
+    [...about, ...instances].some((name) => names.includes(name)),
+  );
   if (job === undefined) return undefined;
 
   return `job ${job.id} ${parenthesize(job.summary.join(', '))} has to end first`;

@@ -1,7 +1,7 @@
 // Formats the input of `hail` and parses its output, as described in Ganeti's doc/iallocator.rst.
 
 import * as v from 'valibot';
-import { parseAs, parseJson } from '../../ganeti/json.ts';
+import { parseAs, parseJson, toAsciiJson } from '../../ganeti/json.ts';
 import type {
   ClusterLayout,
   HailTargetNodeByInstance,
@@ -71,7 +71,8 @@ export function formatHailInput(
     evac_mode: 'primary-only',
     instances: withChoice.map(({ instance }) => instance),
   };
-  return JSON.stringify({ ...formatCluster(layout, groupByNode, candidates, instances), request });
+  // hail would fail on other characters in the C locale.
+  return toAsciiJson({ ...formatCluster(layout, groupByNode, candidates, instances), request });
 }
 
 /**

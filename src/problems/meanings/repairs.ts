@@ -75,6 +75,12 @@ export const REPAIR_REASON_CODE_DEFINITIONS = {
   },
   [Reason.repairTooSlow]: { severity: 'warning', title: 'a repair is taking too long', origin: 'daemon' },
   [Reason.jobAborted]: { severity: 'warning', title: 'a job was aborted for a recovery', origin: 'event' },
+  [Reason.instanceRefused]: {
+    severity: 'warning',
+    title: 'an instance is left out',
+    origin: 'daemon',
+    is: ['harmless'],
+  },
   [Reason.nodeFault]: { severity: 'warning', title: 'a node reports a fault', origin: 'daemon' },
   [Reason.diagnosisFailed]: { severity: 'warning', title: 'a node cannot diagnose itself', origin: 'daemon' },
   [Reason.instanceRunsTwice]: {

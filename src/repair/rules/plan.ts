@@ -56,6 +56,7 @@ import {
 } from './policy.ts';
 import { findOtherRepairer } from './repairs-off.ts';
 import { type DecidedCase, listRequests, type RankedCase } from './reservations.ts';
+import { planWithoutUnplannable } from './unplannable.ts';
 
 /**
  * Returns the instance's nodes that are not dead. Repairing the instance counts towards the limit on parallel
@@ -278,6 +279,10 @@ function isAnnounced({ state, action }: Pick<InstanceRepairDecision, 'state' | '
 
 /** Returns the placement requests to pass to `hail`. The list is empty if no repair needs a new job now. */
 export function listPlacementRequests(facts: RepairFacts): readonly PlacementRequest[] {
+  return planWithoutUnplannable(facts, listRequestsForNewJobs).result;
+}
+
+function listRequestsForNewJobs(facts: RepairFacts): readonly PlacementRequest[] {
   const cases = decideCases(facts, () => 'request');
   const hasJobToSubmit = cases.some(
     ({ decided }) => decided.action.kind === 'repair' || decided.action.kind === 'tag',
@@ -444,8 +449,13 @@ const MAX_TAG_ROUNDS = 4;
 export function planRepairsWithTagChanges(
   facts: RepairFacts,
   newId: () => string,
-  hanging = findHangingStorage(facts),
+  hanging?: HangingStorage,
 ): RepairPlan {
+  const { result, unplannable } = planWithoutUnplannable(facts, (rest) => planAhead(rest, newId, hanging));
+  return { ...result, instances: [...result.instances, ...unplannable] };
+}
+
+function planAhead(facts: RepairFacts, newId: () => string, hanging = findHangingStorage(facts)): RepairPlan {
   const current = planRepairPass(facts, newId, hanging);
 
   let ahead = current;

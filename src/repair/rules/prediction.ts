@@ -1,6 +1,7 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
 import { shell } from '../../env/quote.ts';
+import { isolateInstance } from '../../ganeti/isolate.ts';
 import type { UnusableDrbdCopy } from '../../instances/facts.ts';
 import { isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
@@ -114,7 +115,20 @@ export function predictInstanceFailovers(
   for (const instance of facts.instances) {
     const plan = plans.get(instance.name);
     const shouldRun = instance.adminState === 'up' && instance.observed.state.kind !== 'user-down';
-    if (plan !== undefined && shouldRun) predictions.push(toPrediction(instance, plan, facts));
+    if (plan === undefined || !shouldRun) continue;
+
+    const down = {
+      instance: instance.name,
+      from: instance.primary,
+      kind: 'stays-down',
+      risk: 'blocked',
+    } as const;
+    predictions.push(
+      isolateInstance(
+        () => toPrediction(instance, plan, facts),
+        (because) => ({ ...down, because }),
+      ),
+    );
   }
   return predictions;
 }
@@ -192,6 +206,9 @@ function findRisk(
   plan: InstanceRepairPlan,
   facts: RepairFacts,
 ): FailoverRisk | undefined {
+  // The plan of an instance that could not be planned has no policy (see unplannable.ts).
+  if (plan.diagnosis.kind === 'blocked' && plan.diagnosis.rule === 'not-observed') return 'blocked';
+
   const risk = findEvidentRisk(instance, plan.policy, facts) ?? findPlanRisk(plan);
   if (risk !== undefined) return risk;
   if (facts.hasLastingExport === true) return 'backup-runs';
@@ -258,12 +275,18 @@ export function createFailoverRiskLookup(
 ): (instance: RepairInstance) => FailoverRisk | 'accepted' | undefined {
   const policyOf = createPolicyLookup(facts);
 
-  return (instance) => {
+  const lookUp = (instance: RepairInstance): FailoverRisk | 'accepted' | undefined => {
     if (instance.adminState !== 'up') return undefined;
 
     const risk = findEvidentRisk(instance, policyOf(instance), facts);
     return risk !== undefined && instance.tags.includes(UNPROTECTED_INSTANCE_TAG) ? 'accepted' : risk;
   };
+
+  return (instance) =>
+    isolateInstance(
+      () => lookUp(instance),
+      () => 'blocked',
+    );
 }
 
 /**

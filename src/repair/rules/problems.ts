@@ -1,6 +1,7 @@
 // Lists the problems in a repair plan for the administrator, and merges those with the same cause.
 
 import { formatTruncatedList } from '../../env/format.ts';
+import { isolateInstance } from '../../ganeti/isolate.ts';
 import { isGuestAbsent, toInstanceStateForDisplay } from '../../instances/rules/health.ts';
 import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
@@ -109,6 +110,20 @@ function findRepairCode(plan: InstanceRepairPlan): ReasonCode | undefined {
  * problem is then reported even if the cause is normally harmless.
  */
 export function listInstanceProblems(
+  plan: InstanceRepairPlan,
+  facts: RepairFacts,
+  overdueSinceMs?: number,
+): readonly Problem[] {
+  const { instance } = plan;
+  return isolateInstance(
+    () => describeProblems(plan, facts, overdueSinceMs),
+    (because) => [
+      { code: Reason.instanceStateUnknown, instances: [instance], text: `${instance}: ${because}` },
+    ],
+  );
+}
+
+function describeProblems(
   plan: InstanceRepairPlan,
   { nodes, permissionContext }: RepairFacts,
   overdueSinceMs?: number,

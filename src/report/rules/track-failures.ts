@@ -367,8 +367,7 @@ function followInstances(record: FailureRecord, facts: FailureTrackingFacts): Af
     }
   }
 
-  const isComplete = pass.instancesSnapshot.cluster.unreadable.length === 0;
-  return isComplete ? dropUnwanted([...hits.values()], pass.facts) : [...hits.values()];
+  return dropUnwanted([...hits.values()], pass);
 }
 
 interface OutageFacts extends Pick<FailureTrackingFacts, 'cluster' | 'nowMs'> {
@@ -435,9 +434,10 @@ function endOutage(
  */
 function dropUnwanted(
   hits: readonly AffectedInstance[],
-  { instances, jobs }: RepairSnapshot['facts'],
+  { facts: { instances, jobs }, instancesSnapshot }: PassFacts,
 ): AffectedInstance[] {
   const wanted = new Set([
+    ...instancesSnapshot.cluster.refused.map(({ name }) => name),
     ...instances.filter(({ adminState }) => adminState === 'up').map(({ name }) => name),
     // Keep instances that are being reinstalled: the repair has stopped them, not an administrator.
     ...jobs.filter(({ step }) => step === 'reinstall').flatMap((job) => job.instances),

@@ -145,6 +145,7 @@ function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsHookAnswer<
       ...(qemu.transfer === undefined
         ? {}
         : { transferMs: ganeti.world.clock.now() - qemu.transfer.beganMs }),
+      ...(ganeti.faults.nonsenseQemus?.has(name) && { transferMs: Number.POSITIVE_INFINITY }),
       hasRuntime: ganetiHost.runtimes.has(name),
       ...countWrite(ganeti, name, qemu),
     })),

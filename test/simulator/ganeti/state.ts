@@ -253,6 +253,8 @@ export interface GanetiFaults {
   cutMirrors?: readonly string[];
   /** What happens to the writes of each instance, on any host. By default they succeed. */
   guestWrites?: ReadonlyMap<string, GuestWrites>;
+  /** The instances whose QEMU gives invalid answers, on any host. */
+  nonsenseQemus?: ReadonlySet<string>;
   /** The duration of the post hooks of a failover, by the Ganeti name of the target node. */
   postHookMs?: Readonly<Record<string, number>>;
   /** The time that noded needs to start an instance, by the instance's full name. */

@@ -233,6 +233,17 @@ export const instanceVerbs: Verbs = {
     act: ({ ganeti }, [name, outcome]) =>
       ganeti.setGuestWrites(findInstance(ganeti, name), parseChoice(outcome, GUEST_WRITES)),
   },
+  'qemu-answers-nonsense': guestVerb(
+    'its QEMU reports an infinite migration time from now on',
+    ({ faults }, name) => {
+      faults.nonsenseQemus = new Set(faults.nonsenseQemus).add(name);
+    },
+  ),
+  'huge-job': guestVerb('submits a job on it that fails, with a comment of 300 kB', (ganeti, name) =>
+    ganeti.submit([
+      { OP_ID: 'OP_TAGS_DEL', kind: 'instance', name, tags: ['none'], comment: 'x'.repeat(300_000) },
+    ]),
+  ),
   'qemu-stop': guestVerb("an administrator types stop in its QEMU's monitor", (ganeti, name) =>
     ganeti.pauseGuest(name, 'paused'),
   ),

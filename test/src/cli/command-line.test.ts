@@ -108,6 +108,12 @@ test('status exits with UNKNOWN after an internal error', async () => {
   assert.match(`${code} ${stdout}`, /^3 UNKNOWN: .*broken/);
 });
 
+test('any other command ends with one line after an internal error', async () => {
+  const files = new Proxy(machine.env.files, { get: () => assert.fail('broken') });
+  const { code, stderr } = await runCommandLine({ ...machine.env, files }, ['maintenance', 'h2']);
+  assert.match(`${code} ${stderr}`, /^1 GNH011 .*broken.*\n$/);
+});
+
 test('a wrong command line exits with 2, or with 3 for status and check', async () => {
   for (const [words, code] of [
     ['status --bogus', 3],

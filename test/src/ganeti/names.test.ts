@@ -146,6 +146,13 @@ describe('a typed node name', () => {
     assert.equal(resolveName('H1', nodes), 'h1.lab.test');
   });
 
+  it('is resolved as Ganeti does if names differ only in case, or one begins with another', () => {
+    const names = ['Web', 'web', 'web.example.org'];
+    assert.equal(resolveName('web', names), 'web');
+    assert.equal(resolveName('WEB', names), undefined);
+    assert.equal(resolveName('web.example', names), 'web.example.org');
+  });
+
   it('is not resolved if several nodes or none have it', () => {
     assert.equal(resolveName('h3', nodes), undefined);
     assert.equal(resolveName('h2', nodes), undefined);

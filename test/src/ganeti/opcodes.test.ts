@@ -84,11 +84,18 @@ describe('an opcode of a repair', () => {
     });
 
     it(`for ${title} is not built for an invalid name`, () => {
-      for (const name of ['', 'web db', 'web,db', '-web', '*']) {
+      for (const name of ['', '..', 'a/b', 'a\0b', '\ud800', 'x'.repeat(256)]) {
         assert.throws(() => make(name), InvalidNameInOpcodeError);
       }
     });
   }
+
+  it('is built for any name that Ganeti may be able to run', () => {
+    for (const name of ['-x.example.org', 'web db', '*', '__proto__', 'a\nb', 'größe', 'x'.repeat(255)]) {
+      assert.equal(failover(name, SECONDARY, WHY).instance_name, name);
+      assert.equal(setTags({ kind: 'instance', name }, ['a'], WHY).name, name);
+    }
+  });
 
   it('has its reason in ASCII', () => {
     const why = { ...WHY, source: 'gnt-ha:repair:id', text: 'h3 is offline – dead' } as const;

@@ -44,7 +44,8 @@ async function reportAfter(queries: readonly Query[]): Promise<string> {
     machine.put(`${KVM_DIR}/pid/web`, `${pid}\n`);
 
     const [guest] = (await reportLocalGuestProcesses(machine.env)).guests;
-    assert.equal(guest?.status, 'running');
+    assert.ok(guest !== undefined && 'status' in guest);
+    assert.equal(guest.status, 'running');
     const { diskFailures = [] } = guest;
     failures = diskFailures?.map(({ request, disk }) => `${request} ${disk}`).join() ?? 'unknown';
   }

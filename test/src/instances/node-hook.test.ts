@@ -47,6 +47,23 @@ describe('the report of the guests of a node', () => {
     assert.deepEqual(commands, ['qmp_capabilities', 'query-migrate', 'query-status', 'query-blockstats']);
   });
 
+  it('finds the used disk of an instance named like a property of all objects', async () => {
+    const machine = scopedMachine();
+    machine.put('/proc/7/fdinfo/3', 'flags:\t02\n');
+    const files = {
+      ...machine.env.files,
+      list: (path: string) => (path === '/proc/7/fd' ? ['3'] : machine.env.files.list(path)),
+      readLink: (path: string) => (path === '/proc/7/fd/3' ? '/srv/constructor/disk0' : undefined),
+    };
+    const vars = encodeHookRequestAsEnv({
+      kind: 'find-used-disks',
+      disks: { constructor: ['/srv/constructor/disk0'] },
+    });
+    assert.deepEqual(await handleGuestsHookRequest({ ...machine.env, files, vars }), {
+      used: ['constructor'],
+    });
+  });
+
   it('has the pid of a QEMU', async () => {
     const machine = scopedMachine();
     await startQmp(machine, 'web.lab.test', RUNS);
@@ -221,9 +238,14 @@ const FAULTS: Readonly<Record<string, QmpScript>> = {
   hangs: () => {},
   'closes the connection': (_, socket) => socket.end(),
   'answers with garbage': (_, socket) => socket.end('\x00\xff{"return"\n[]\nnull\n{"return":7}\n'),
-  'has a status that is no word': (command, socket) => socket.write(answerQmp(command, 'running\n<script>')),
   'answers only after a megabyte of other output': (command, socket) =>
     socket.write(`${'x'.repeat(1_000_000)}\n${answerQmp(command, 'running')}`),
+};
+
+const INVALID_ANSWERS: Readonly<Record<string, QmpScript>> = {
+  'has a status that is no word': (command, socket) => socket.write(answerQmp(command, 'running\n<script>')),
+  'answers 1e999': (command, socket) =>
+    socket.write(answerQmp(command, 'running', { 'total-time': 4711 }).replace('4711', '1e999')),
   'refuses a command': (command, socket) => {
     if (command === 'query-migrate') {
       socket.write(formatQmp({ error: { class: 'GenericError', desc: 'no' } }));
@@ -232,6 +254,18 @@ const FAULTS: Readonly<Record<string, QmpScript>> = {
     }
   },
 };
+
+describe('only the name of a QEMU is reported, and the state of the others, if it', () => {
+  for (const [fault, script] of Object.entries(INVALID_ANSWERS)) {
+    it(fault, async () => {
+      const machine = scopedMachine();
+      await startQmp(machine, 'bad.lab.test', script);
+      await startQmp(machine, 'web.lab.test', RUNS);
+      const { guests } = await reportLocalGuestProcesses(withShortWaits(machine.env));
+      assert.deepEqual(guests, [{ name: 'bad.lab.test' }, RUNNING]);
+    });
+  }
+});
 
 describe('a QEMU is left out, and the others are reported, if it', () => {
   for (const [fault, script] of Object.entries(FAULTS)) {

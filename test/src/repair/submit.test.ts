@@ -145,10 +145,10 @@ describe('several jobs', () => {
     const call: LuxiCall = async (_, [jobs]) =>
       (jobs as readonly unknown[]).map((__, index) => [true, index + 1]);
     const [first, second] = shown(
-      await submitJobRequests(call, JUST_OBSERVED, [jobRequest('two names'), jobRequest('b')]),
+      await submitJobRequests(call, JUST_OBSERVED, [jobRequest('a/b'), jobRequest('b')]),
     );
     assert.deepEqual(first, ['b', 1]);
-    assert.match(String(second), /^two names,true,.*Nothing was sent to Ganeti/);
+    assert.match(String(second), /^a\/b,true,.*Nothing was sent to Ganeti/);
   });
 
   it('are submitted one by one if luxid rejects the common call', async () => {
