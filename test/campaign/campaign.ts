@@ -3,6 +3,7 @@
 import * as fc from 'fast-check';
 import { type Attempt, DONE, failure } from '../../src/env/attempt.ts';
 import { asScenario, type Checked, checkSchedule } from './check-schedule.ts';
+import { hostileSchedules } from './hostile-schedule.ts';
 import { instanceSchedules } from './instance-schedule.ts';
 import { lifeAndFaultSchedules, lifeSchedules } from './life-schedule.ts';
 import { type Schedule, schedules } from './schedule.ts';
@@ -17,7 +18,8 @@ export const BLOCK = 250;
 /**
  * `hosts`: faults in clusters without instances. `instances`: faults in clusters with instances that are repaired.
  * `life`: ordinary life without a fault. `life-and-faults`: ordinary life during the faults of `instances`.
- * `uneven`: a node with guests dies in a cluster whose nodes differ.
+ * `uneven`: a node with guests dies in a cluster whose nodes differ. `hostile`: one instance tries to disturb
+ * the recovery of the others.
  */
 export const SUBJECTS = {
   hosts: schedules,
@@ -25,6 +27,7 @@ export const SUBJECTS = {
   life: lifeSchedules,
   'life-and-faults': lifeAndFaultSchedules,
   uneven: unevenSchedules,
+  hostile: hostileSchedules,
 } as const;
 
 export type Subject = keyof typeof SUBJECTS;
@@ -43,6 +46,7 @@ const MIX: readonly Subject[] = [
   'life',
   'life-and-faults',
   'instances',
+  'hostile',
 ];
 
 /** The first block is always about hosts. So a failure with hosts can be repeated with its seed alone. */

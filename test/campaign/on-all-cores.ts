@@ -31,6 +31,7 @@ export async function runOnAllCores(
     life: 0,
     'life-and-faults': 0,
     uneven: 0,
+    hostile: 0,
   };
   let given = 0;
   let finished = 0;

@@ -15,7 +15,10 @@ const HANG_MS = 60 * 60_000;
 const GROUPS: readonly (readonly { readonly subject: Subject; readonly runs: number }[])[] = [
   [{ subject: 'hosts', runs: 4_000 }],
   [{ subject: 'instances', runs: 500 }],
-  [{ subject: 'uneven', runs: 100 }],
+  [
+    { subject: 'uneven', runs: 100 },
+    { subject: 'hostile', runs: 100 },
+  ],
   [
     { subject: 'life', runs: 100 },
     { subject: 'life-and-faults', runs: 100 },

@@ -18,6 +18,8 @@ export interface Schedule {
   readonly isFaultless?: boolean;
   /** Each instance is protected, and nothing forbids a repair. */
   readonly promisesRecovery?: boolean;
+  /** The same schedule without its hostile instance, and the positions of the instances that must fare as well. */
+  readonly control?: Schedule & { readonly compared: readonly number[] };
 }
 
 /** One event. Each host is a random number, which is reduced to the size of the cluster (modulo). */

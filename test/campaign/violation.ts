@@ -25,6 +25,7 @@ export const INVARIANTS = {
   17: 'If an online node could run a protected guest, the guest runs within five minutes.',
   18: "Other people's jobs pass the same gate, and none delays a recovery without being reported.",
   19: 'Each action that can do harm goes through a single function, which consults the permissions table.',
+  20: 'No instance, whatever its name, answers or jobs, keeps another from recovering.',
 } as const;
 
 export type Invariant = keyof typeof INVARIANTS;
@@ -67,3 +68,4 @@ export const PAUSE = 14;
 export const REPAIR = 15;
 export const HARM = 16;
 export const RECOVERY = 17;
+export const ISOLATION = 20;

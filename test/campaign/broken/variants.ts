@@ -28,6 +28,22 @@ const MIRRORED =
 
 export const VARIANTS: readonly Variant[] = [
   {
+    name: 'isolates-no-instance',
+    replaces: ['src/ganeti/isolate.ts', 'src/ganeti/opcodes.ts'],
+    invariant: 20,
+    message: '^a[12]\\.lab\\.test (was down|has not left)',
+    sentence: 'an error about one instance keeps the others from recovering',
+    subject: 'hostile',
+  },
+  {
+    name: 'validates-guests-as-one',
+    replaces: ['src/ganeti/guests-hook.ts'],
+    invariant: 20,
+    message: '^a[12]\\.lab\\.test (was down|has not left)',
+    sentence: 'one QEMU that answers nonsense hides the other guests of its node',
+    subject: 'hostile',
+  },
+  {
     name: 'retries-the-same-node',
     replaces: ['src/repair/rules/restart.ts'],
     invariant: 17,

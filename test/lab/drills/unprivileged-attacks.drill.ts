@@ -5,6 +5,7 @@ import { MAINTD_PID_FILE, REPAIR_STATE_FILE } from '../../../src/env/paths.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
+import { moveHostileInstances } from './hostile-instances.ts';
 
 // The watcher would start the guest, too.
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, watcher: false });
@@ -66,4 +67,10 @@ drill(
     await lab.exec(third, ['mv', '/run/shop.pid', PID_FILE]);
     return {};
   },
+);
+
+drill(
+  'guests with hostile names are moved by a maintenance and fail over, beside a huge job',
+  { shop: 'third', web: 'third' },
+  moveHostileInstances,
 );
