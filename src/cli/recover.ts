@@ -11,6 +11,7 @@ import { HA_NOT_SET_UP_PROBLEM } from '../health/rules/health.ts';
 import {
   beginDeadNodeRecovery,
   describeFailedMasterStarts,
+  describeSignsOfLife,
   describeUnusableDrbdCopies,
   exemptNodesFromMarkOfflineLimit,
   forceQuorumOnLoneNode,
@@ -19,6 +20,7 @@ import {
   NOTHING_CHANGED_MESSAGE,
   type RecoverCommandContext,
 } from '../maintenance/recover.ts';
+import { askFenceDevices } from '../maintenance/signs-of-life.ts';
 import { confirmNodeIsOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { formatProblemForTerminal } from '../problems/problem.ts';
@@ -35,19 +37,23 @@ export const recoverCommand: Subcommand = {
   describe: () =>
     new Command('recover')
       .description(
-        'Restart the instances and the master role of a failed node elsewhere, when that has not happened automatically: in observe mode, or because fencing failed. You confirm that the node is powered off; the command refuses while it answers. This covers one failure, and does not arm the cluster. Run it on a master candidate.',
+        'Restart the instances and the master role of a failed node elsewhere, when that has not happened automatically: in observe mode, or because fencing failed. You confirm that the node is powered off; the command refuses while it answers, or while its fence device says that it is on. This covers one failure, and does not arm the cluster. Run it on a master candidate.',
       )
       .argument('<node...>', 'the failed nodes')
       .addOption(
         new Option(
           '--ignore-limit',
           'only lift the offline limit for these nodes, after many have failed at once; this does not confirm that they are off',
-        ).conflicts(['yes', 'ignoreInstance']),
+        ).conflicts(['yes', 'ignoreInstance', 'ignoreFenceDevice']),
       )
       .option(
         '--ignore-instance <instance>',
         'ignore answers from the name or address of this instance, if another machine uses it; can be repeated',
         (name, names: readonly string[] = []) => [...names, name],
+      )
+      .option(
+        '--ignore-fence-device',
+        'do not ask the fence devices, if one says "on" although you have seen that the node is off',
       )
       .option('-n, --dry-run', 'check, and change nothing')
       .option('-y, --yes', 'confirm without asking that the nodes are powered off'),
@@ -56,6 +62,7 @@ export const recoverCommand: Subcommand = {
 
 interface RecoverFlags extends DryRunAndYesFlags {
   readonly ignoreInstance?: readonly string[];
+  readonly ignoreFenceDevice?: boolean | undefined;
   readonly ignoreLimit?: boolean;
 }
 
@@ -91,7 +98,7 @@ async function recover(
     );
   }
 
-  const recovery = { env, io, nodes, ignored: instances.found };
+  const recovery = { env, io, nodes, ignored: instances.found, areDevicesIgnored: options.ignoreFenceDevice };
   if (options.ignoreLimit) {
     return await exemptNodesFromMarkOfflineLimit(recovery, status, options.dryRun === true);
   }
@@ -151,7 +158,7 @@ async function confirmNonGanetiNode(
   env: Env,
   name: string,
   { snapshot }: ClusterStatus,
-  { dryRun, yes, ...io }: DryRunAndYesFlags & CommandIo,
+  { dryRun, yes, ignoreFenceDevice, ...io }: RecoverFlags & CommandIo,
 ): Promise<number | Attempt> {
   const { answer } = snapshot.cluster;
   const permissionContext = permissionContextFromSnapshot(snapshot, 'person');
@@ -160,13 +167,19 @@ async function confirmNonGanetiNode(
     isAllowed(permissionContext, 'confirm-off') &&
     answer.value.nodes.some((node) => node.name === name && !node.online && !node.pending);
   if (!isGone) return failure(`${name} is up, or this node has no quorum. ${NOTHING_CHANGED_MESSAGE}`);
+
+  const answers = ignoreFenceDevice ? [] : await askFenceDevices(env, name);
+  const signs = answers.filter(({ kind }) => kind === 'device');
+  if (signs.length > 0) return failure(describeSignsOfLife(name, signs) + NOTHING_CHANGED_MESSAGE);
   if (dryRun) return printErrorAndReturnExitCode(io, NOTHING_CHANGED_MESSAGE, 0);
 
   if (!yes) {
     const question = `${name} is not a Ganeti node, so it was not probed. Have you made sure that it is off?`;
     const isConfirmed = await io.confirm(question);
     // The administrator may take minutes to answer, so everything is checked again.
-    return isConfirmed ? await recover(env, [name], { yes: true }, io) : USER_DID_NOT_CONFIRM_FAILURE;
+    return isConfirmed
+      ? await recover(env, [name], { yes: true, ignoreFenceDevice }, io)
+      : USER_DID_NOT_CONFIRM_FAILURE;
   }
 
   const confirmed = await confirmNodeIsOff(env, permissionContext, name);
@@ -196,7 +209,10 @@ async function beginAndFollow(
   if (begun.kind === 'failed') {
     return printErrorAndReturnExitCode(io, `${begun.message}\nTo try again, run the same command.`);
   }
-  if (!isQuorate) return await recover(env, nodes, { yes: true, ignoreInstance: recovery.ignored }, io);
+  if (!isQuorate) {
+    const overrides = { ignoreInstance: recovery.ignored, ignoreFenceDevice: recovery.areDevicesIgnored };
+    return await recover(env, nodes, { ...overrides, yes: true }, io);
+  }
 
   await printBadCopies(recovery, status);
   io.print('The recovery continues even if you interrupt this command.\n');

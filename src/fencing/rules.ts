@@ -116,6 +116,15 @@ export function talksToBmc(agent: string): boolean {
   return FOR_ONE_MACHINE.test(agent);
 }
 
+/** Matches the agents of switched power strips. */
+const FOR_OUTLETS =
+  /^fence_(?:(?:apc|aten|cyberpower|eaton|raritan|tripplite)(?:_\w+)?|emerson|eps(?:r2)?|ipdu|netio|powerman|wti)$/;
+
+/** Whether a device switches an outlet. Its "on" says that the outlet is live, not that the machine runs. */
+export function switchesOutlet({ agent }: Pick<FenceDevice, 'agent'>): boolean {
+  return FOR_OUTLETS.test(agent);
+}
+
 /**
  * Whether the fence device loses its power together with the node, as a BMC does. `fence_ganeti` is included,
  * because its out-of-band program usually talks to a BMC.

@@ -49,7 +49,7 @@ import {
   listRecoveryObstacles,
   summarizeRunningNodeAgents,
 } from './rules/recover.ts';
-import { listMirrorPeers, listSignsOfLife, type SignOfLife } from './signs-of-life.ts';
+import { askFenceDevices, listMirrorPeers, listSignsOfLife, type SignOfLife } from './signs-of-life.ts';
 
 /** One invocation of `gnt-ha recover`. */
 export interface RecoverCommandContext {
@@ -59,6 +59,8 @@ export interface RecoverCommandContext {
   readonly nodes: readonly string[];
   /** The instances of `--ignore-instance`. An answer at their addresses does not count as a sign of life. */
   readonly ignored: readonly string[];
+  /** Whether `--ignore-fence-device` was given, so that the fence devices are not asked. */
+  readonly areDevicesIgnored?: boolean | undefined;
 }
 
 /**
@@ -171,18 +173,26 @@ const POLL_MS = 2_000;
 
 /** Whether none of the nodes shows a sign of life. Prints the signs, or else the checks that were skipped. */
 async function areSilent(
-  { env, io, nodes, ignored }: RecoverCommandContext,
+  { env, io, nodes, ignored, areDevicesIgnored }: RecoverCommandContext,
   { snapshot, me }: ClusterStatus,
 ): Promise<boolean> {
-  const others = excludeNodes([...findNodesWithState(snapshot.cluster, 'member')], me);
-  const probe = async (node: string): Promise<(SignOfLife & { node: string })[]> => {
-    const signs = await listSignsOfLife(env, node, { ssconf: snapshot.ssconf, me, others, ignored });
-    return signs.map((sign) => ({ ...sign, node }));
-  };
+  const { cluster, ssconf } = snapshot;
+  const others = excludeNodes([...findNodesWithState(cluster, 'member')], me);
+
+  // Each device is asked only once, because one that does not answer takes until its timeout.
+  const probes = nodes.map((node) => {
+    const power = areDevicesIgnored
+      ? []
+      : askFenceDevices(env, findNode(cluster, node).pacemaker?.name ?? node);
+    return async (): Promise<(SignOfLife & { node: string })[]> => {
+      const signs = await Promise.all([listSignsOfLife(env, node, { ssconf, me, others, ignored }), power]);
+      return signs.flat().map((sign) => ({ ...sign, node }));
+    };
+  });
 
   const endMs = env.clock.monotonic() + MIRROR_MS;
   for (;;) {
-    const results = (await Promise.all(nodes.map(probe))).flat();
+    const results = (await Promise.all(probes.map((probe) => probe()))).flat();
     const signs = results.filter(({ kind }) => kind !== 'unasked');
     if (signs.length === 0) {
       for (const { text } of results) io.warn(`Not checked: ${text}\n`);
@@ -192,7 +202,7 @@ async function areSilent(
     const hasOnlyMirrors = signs.every(({ kind }) => kind === 'mirror');
     if (!hasOnlyMirrors || env.clock.monotonic() >= endMs) {
       for (const [node, signsOfNode] of Map.groupBy(signs, (sign) => sign.node)) {
-        io.warn(describeSigns(node, signsOfNode));
+        io.warn(describeSignsOfLife(node, signsOfNode));
       }
       return false;
     }
@@ -201,12 +211,21 @@ async function areSilent(
   }
 }
 
-function describeSigns(node: string, signs: readonly SignOfLife[]): string {
+/** Returns the refusal to confirm that a node is off, with its signs of life and what to do. */
+export function describeSignsOfLife(node: string, signs: readonly SignOfLife[]): string {
   const lines = signs.map(({ text }) => `  ${text}\n`).join('');
-  const advice = signs.every(({ kind }) => kind === 'guest')
+  return `${node} seems to be on:\n${lines}Cut its power, and run this command again. ${adviseOnFalseSigns(signs)}\n`;
+}
+
+/** Names an override only if it would pass all signs, so that nobody overrules one sign after the other. */
+function adviseOnFalseSigns(signs: readonly SignOfLife[]): string {
+  if (signs.every(({ kind }) => kind === 'device')) {
+    return 'Only if you have seen that it is off, and the device is wrong, add: --ignore-fence-device';
+  }
+
+  return signs.every(({ kind }) => kind === 'guest')
     ? 'If it is off, and another machine answers for an instance, add: --ignore-instance INSTANCE'
     : `If it is off, and another machine gives these answers, see ${DOCS_DIR}/tutorials/getting-started.md`;
-  return `${node} seems to be on:\n${lines}Cut its power, and run this command again. ${advice}\n`;
 }
 
 const MASTER_MS = 120_000;
@@ -217,13 +236,14 @@ const MASTER_MS = 120_000;
  * recovery goes ahead, and the master applies its checks before it marks a node offline.
  */
 async function askMaster(
-  { env, io, nodes, ignored }: RecoverCommandContext,
+  { env, io, nodes, ignored, areDevicesIgnored }: RecoverCommandContext,
   { snapshot }: ClusterStatus,
 ): Promise<boolean> {
   const { ssconf, cluster, onMaster } = snapshot;
   if (onMaster || findNodeState(cluster, ssconf.masterNode) !== 'member') return true;
 
   const options = ignored.map((name) => `--ignore-instance=${name}`);
+  if (areDevicesIgnored) options.push('--ignore-fence-device');
   const words = ['gnt-ha', 'recover', '--dry-run', ...options, '--', ...nodes];
   const outcome = await runOnNode(env, ssconf, { node: ssconf.masterNode, words, timeoutMs: MASTER_MS });
   const hasObjected = outcome.kind === 'exited' && outcome.code === 1;

@@ -1,11 +1,19 @@
 // Looks for signs of life of a node that an administrator has declared dead, by probing the node from each
-// member, and by checking its mirrors and its guests.
+// member, and by checking its fence devices, its mirrors and its guests.
 
 import * as v from 'valibot';
 import { findSignOfLife } from '../cluster/peers.ts';
 import { isConnected } from '../drbd/rules/device.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
+import type { ConfiguredDevice } from '../fencing/devices.ts';
+import {
+  canReportPowerStatus,
+  queryConfiguredDeviceStatus,
+  readLocalFencingSetup,
+  STATUS_TIMEOUT_MS,
+} from '../fencing/power-status.ts';
+import { cutsPower, mayDeviceFenceNode, switchesOutlet } from '../fencing/rules.ts';
 import {
   type InstancePlacementConfig,
   type NodeWithInstances,
@@ -15,17 +23,19 @@ import { askGuestsHook } from '../ganeti/guests-hook.ts';
 import { SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryDrbdStatesOnNode, toNodedEndpoint } from '../instances/ask-nodes.ts';
 import { HOST_PROBE_TIMEOUT_MS } from '../instances/node-hook.ts';
+import { describeFenceDeviceBan, readFenceDeviceBans } from '../pacemaker/fence-device-bans.ts';
 
 /** An indication that a node is still on, or a note that one of the checks was not possible. */
 export interface SignOfLife {
   /**
    * The source of the sign:
    * - `host`: the node itself answers.
+   * - `device`: its fence device reports that its power is on.
    * - `guest`: one of its guests answers.
    * - `mirror`: a DRBD peer is connected to it. DRBD may show that for up to 21 s after the node's death.
    * - `unasked`: a check was not possible, which proves nothing.
    */
-  readonly kind: 'host' | 'guest' | 'mirror' | 'unasked';
+  readonly kind: 'host' | 'device' | 'guest' | 'mirror' | 'unasked';
   /** The description of the sign, as a clause. */
   readonly text: string;
 }
@@ -47,8 +57,8 @@ export interface SignOfLifeProbeOptions {
 const MAX_PARALLEL_PROBES = 32;
 
 /**
- * Returns all signs that the node is still on. Silence does not prove that it is off: the administrator must
- * confirm that.
+ * Returns the signs on the network that the node is still on. Silence does not prove that it is off: the
+ * administrator must confirm that.
  */
 export async function listSignsOfLife(
   env: Env,
@@ -68,6 +78,40 @@ export async function listSignsOfLife(
   const signs: SignOfLife[] = [];
   if (localSign !== undefined) signs.push({ kind: 'host', text: `seen from ${me}, ${localSign}` });
   return [...signs, ...witnessSigns.flat(), ...instanceSigns];
+}
+
+/**
+ * Asks the fence devices whether a node, given by its Pacemaker name, has power. Power strips are not asked,
+ * because the outlet of a dead machine is live, too.
+ *
+ * The devices are taken from the CIB, because Pacemaker's fencer ignores changes to them in observe mode.
+ * Scenario: `recover-refuses-a-silent-node-whose-bmc-says-on`.
+ */
+export async function askFenceDevices(env: Env, name: string): Promise<readonly SignOfLife[]> {
+  const { devices } = await readLocalFencingSetup(env);
+  const reporting = devices
+    .filter((device) => mayDeviceFenceNode(device, name) && !switchesOutlet(device))
+    .filter((device) => canReportPowerStatus(device) && cutsPower(device));
+  if (reporting.length === 0) {
+    return [{ kind: 'unasked', text: `Pacemaker has no fence device that could say whether ${name} is on` }];
+  }
+
+  const signs = await Promise.all(reporting.map((device) => askFenceDevice(env, device, name)));
+  return signs.flat();
+}
+
+async function askFenceDevice(env: Env, device: ConfiguredDevice, name: string): Promise<SignOfLife[]> {
+  const ban = readFenceDeviceBans(env).find((found) => found.device === device.id);
+  if (ban !== undefined) {
+    return [{ kind: 'unasked', text: `${describeFenceDeviceBan(ban)}, so it was not asked` }];
+  }
+
+  const status = await queryConfiguredDeviceStatus(env, device, name, STATUS_TIMEOUT_MS);
+  const subject = `the fence device ${device.id}`;
+  if (status.kind === 'no-answer') {
+    return [{ kind: 'unasked', text: `${subject} did not say whether ${name} is on: ${status.message}` }];
+  }
+  return status.kind === 'on' ? [{ kind: 'device', text: `${subject} says that its power is on` }] : [];
 }
 
 /**

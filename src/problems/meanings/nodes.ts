@@ -194,7 +194,7 @@ export const NODE_REASON_CODE_DEFINITIONS = {
   },
   [Reason.nodeDown]: {
     severity: 'warning',
-    title: 'a node is down',
+    title: 'a node is not in the cluster',
     origin: 'view',
     is: ['absence', 'follows-plan', 'fails-check'],
   },

@@ -7,8 +7,8 @@ import { qemuStates } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
-import { bootAndReadmit } from './drill-lab.ts';
-import { guestDrillsOn, readStatusText, waitForStatus } from './guest-drills.ts';
+import { bootAndReadmit, waitUntilHealthy } from './drill-lab.ts';
+import { type GuestDrillContext, guestDrillsOn, readStatusText, waitForStatus } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
@@ -47,6 +47,51 @@ drill(
     await client.waitUntilHeard('shop', { timeoutMs: 300_000 });
     await bootAndReadmit(lab, master);
     return { fenced: [master], offlined: [master] };
+  },
+);
+
+/** Sees that status does not call the node off, and that `recover --yes` refuses on the master and elsewhere. */
+async function assertOnlySilent({ lab, master, second, third }: GuestDrillContext): Promise<void> {
+  const status = await waitForStatus(lab, /CRITICAL GNH402 shop\S* it may run on/, 120_000);
+  assert.doesNotMatch(status, /is powered off|switched off|is down/);
+
+  for (const host of [master, second]) {
+    const { code, stderr } = await lab.exec(host, ['gnt-ha', 'recover', '--yes', third], MAY_FAIL);
+    assert.match(stderr, new RegExp(`fence-${third} says that its power is on.*Nothing was changed`, 's'));
+    assert.equal(code, 1);
+  }
+  assert.deepEqual(await qemuStates(lab, 'shop'), { [third]: 'running' });
+}
+
+drill(
+  'recover refuses a silent node whose BMC says "on", armed and in observe mode',
+  { shop: 'third' },
+  async (scene) => {
+    const { lab, client, master, third } = scene;
+    const silence = async (): Promise<void> => {
+      await lab.exec(third, 'systemctl stop pacemaker corosync', { timeoutMs: 120_000 });
+      await lab.cut(third);
+    };
+    const bringBack = async (): Promise<void> => {
+      await lab.heal(third);
+      await lab.exec(third, 'systemctl start corosync pacemaker');
+      await waitUntilHealthy(lab);
+    };
+
+    await silence();
+    await assertOnlySilent(scene);
+    await bringBack();
+
+    await lab.exec(master, 'gnt-ha setup --mode observe --yes', MAY_FAIL);
+    await silence();
+    await assertOnlySilent(scene);
+
+    // A BMC that has lost its power together with the node delays the recovery only briefly.
+    await pullPlug(lab, third);
+    const { stderr } = await lab.exec(master, ['gnt-ha', 'recover', '--yes', third], { timeoutMs: 120_000 });
+    assert.match(stderr, new RegExp(`Not checked: the fence device fence-${third} did not say`));
+    await client.waitUntilHeard('shop');
+    return { fenced: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
   },
 );
 

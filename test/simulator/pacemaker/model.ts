@@ -305,6 +305,7 @@ export interface PacemakerOptions {
   /** Names of the Pacemaker Remote nodes. */
   readonly remote?: readonly string[];
   readonly stonithEnabled?: boolean;
+  readonly fenceDevices?: boolean;
   readonly stonithAction?: 'off' | 'reboot';
   readonly concurrentFencing?: boolean;
   readonly startupFencing?: boolean;
@@ -338,7 +339,7 @@ export interface PacemakerOptions {
 /** Returns the configuration at the start of the scenario. */
 export function makeConfiguration(options: PacemakerOptions, hosts: readonly SimHost[]): Configuration {
   return {
-    fenceDevices: options.stonithEnabled ?? true,
+    fenceDevices: options.fenceDevices ?? options.stonithEnabled ?? true,
     watchdogMs: options.watchdogMs,
     fencingWaits: options.fencingWaits ?? false,
     stonithEnabled: options.stonithEnabled ?? true,

@@ -150,6 +150,7 @@ export const CLUSTER_SCHEMA = v.strictObject({
   oob: v.optional(v.boolean(), false),
   monitor_seconds: v.optional(v.pipe(v.number(), v.minValue(1)), 20),
   stonith_enabled: v.optional(v.boolean(), true),
+  fence_devices: v.optional(v.boolean()),
   stonith_action: v.optional(v.picklist(['off', 'reboot']), 'off'),
   concurrent_fencing: v.optional(v.boolean(), true),
   /** How long a fence device needs. */

@@ -200,6 +200,7 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
   return {
     remote: cluster.remote,
     stonithEnabled: cluster.stonith_enabled,
+    fenceDevices: cluster.fence_devices ?? cluster.stonith_enabled,
     stonithAction: cluster.stonith_action,
     concurrentFencing: cluster.concurrent_fencing,
     twoNode: cluster.hosts.length - cluster.remote.length === 2 && !cluster.quorum_device,

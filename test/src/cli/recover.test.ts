@@ -4,7 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { findOfflineNodeBlockingFencing } from '../../../src/cli/setup.ts';
 import { USAGE_ERROR } from '../../../src/cli/shared.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
+import { exited } from '../../simulator/pacemaker/crm-tools.ts';
 import { parseCluster, parseHostArgument, type SimCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
 import { type Call, runOnH2 } from './interactive-command.ts';
@@ -28,6 +30,24 @@ async function afterLoss(fail: (cluster: SimCluster) => void, changes: object = 
 
 function powerOff({ world }: SimCluster): void {
   world.powerOff(parseHostArgument(world, 'h3'));
+}
+
+function cutOff({ world }: SimCluster): void {
+  world.cut([parseHostArgument(world, 'h3')]);
+}
+
+/** The fence devices stay in Pacemaker when a cluster is disarmed. */
+const WITH_BMC = { fence_devices: true };
+
+/** Replaces the agent of the fence device with one that says "on" after `delayMs`, unless its time runs out. */
+function replaceFenceAgent({ world }: SimCluster, agent: string, delayMs = 0): void {
+  for (const { disk } of world.hosts) {
+    disk.write(CIB_FILE, (disk.read(CIB_FILE).value ?? '').replace('"fence_bmc"', `"${agent}"`));
+  }
+  world.programs.set(agent, async () => {
+    await world.clock.sleep(delayMs);
+    return exited(0, '');
+  });
 }
 
 /** h2 no longer knows h3 as a node of Ganeti. */
@@ -63,9 +83,28 @@ describe('gnt-ha recover refuses', () => {
   });
 
   it('a node whose guest answers on a network of its own', async () => {
-    const cluster = await afterLoss(({ world }) => world.cut([parseHostArgument(world, 'h3')]));
+    const cluster = await afterLoss(cutOff);
     parseHostArgument(cluster.world, 'h1').addresses.add('web.lab.test');
     await assertRefused(cluster, /its instance web.lab.test answers on the network/);
+  });
+
+  it('a silent node whose BMC says "on", also in observe mode, and names the override', async () => {
+    const cluster = await afterLoss(cutOff, WITH_BMC);
+    await assertRefused(
+      cluster,
+      /on:\n {2}the fence device bmc says that its power is on\n.*--ignore-fence-device/,
+    );
+  });
+
+  it('a node that Ganeti has removed, and whose BMC says "on"', async () => {
+    const cluster = await afterLoss(cutOff, WITH_BMC);
+    forget(cluster);
+    await assertRefused(cluster, /h3 seems to be on:\n {2}the fence device bmc says/);
+  });
+
+  it('a node that answers, even with --ignore-fence-device', async () => {
+    const cluster = await afterLoss(({ pacemaker }) => pacemaker.killWithCorosync('h3'), WITH_BMC);
+    await assertRefused(cluster, /seems to be on/, { words: ['--yes', '--ignore-fence-device', 'h3'] });
   });
 
   it('a node whose guest answers, although another instance is ignored', async () => {
@@ -112,6 +151,33 @@ describe('gnt-ha recover refuses', () => {
 });
 
 describe('gnt-ha recover', () => {
+  it('passes a BMC that is wrong only with --ignore-fence-device, which also reaches the master', async () => {
+    const cluster = await afterLoss(powerOff, WITH_BMC);
+    replaceFenceAgent(cluster, 'fence_ipmilan');
+    await assertRefused(cluster, /says that its power is on/);
+
+    const { code } = await recover(cluster, { words: ['--ignore-fence-device', 'h3'], confirm: () => true });
+    assert.deepEqual([code, count(cluster, 'confirmed by an administrator')], [0, 1]);
+  });
+
+  it('does not take the live outlet of a power strip for a sign of life', async () => {
+    const cluster = await afterLoss(powerOff, WITH_BMC);
+    replaceFenceAgent(cluster, 'fence_apc_snmp');
+    const { code, text } = await recover(cluster);
+    assert.match(text, /Not checked: Pacemaker has no fence device that could say whether h3 is on/);
+    assert.equal(code, 0);
+  });
+
+  it('waits ten seconds for a BMC that hangs, and says that it was not checked', async () => {
+    const cluster = await afterLoss(powerOff, { ...WITH_BMC, master: 'h2' });
+    replaceFenceAgent(cluster, 'fence_ipmilan', 600_000);
+    const beganMs = cluster.world.clock.now();
+    const { code, text } = await recover(cluster, { words: ['--dry-run', 'h3'] });
+    assert.match(text, /Not checked: the fence device bmc did not say whether h3 is on/);
+    assert.equal(code, 0);
+    assert.ok(cluster.world.clock.now() - beganMs < 20_000);
+  });
+
   it('changes nothing with --dry-run', async () => {
     const cluster = await afterLoss(powerOff);
     const { code, text } = await recover(cluster, { words: ['--dry-run', 'h3'] });

@@ -153,7 +153,11 @@ describe('the check before a recovery', () => {
       mayConfirmNodesOff,
       exiting('ssh', 1),
     );
-    assert.deepEqual([result, output, confirmed], [true, `Looking for signs of life of ${H3}...\n`, []]);
+    assert.deepEqual([result, confirmed], [true, []]);
+    assert.equal(
+      output,
+      `Looking for signs of life of ${H3}...\nNot checked: Pacemaker has no fence device that could say whether h3 is on\n`,
+    );
   });
 
   it('does not probe a node that is fenced already', async () => {
