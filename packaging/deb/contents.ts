@@ -62,6 +62,7 @@ export const DROP_INS = [
   ['pacemaker.service', 'quorum.conf'],
   ['pacemaker.service', 'drbd.conf'],
   ['pacemaker_remote.service', 'drbd.conf'],
+  ['pacemaker_remote.service', 'remote.conf'],
   ['session-.scope', 'session.conf'],
 ] as const;
 

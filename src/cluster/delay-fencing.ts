@@ -6,7 +6,12 @@ import { readUptimeMs } from '../env/process.ts';
 import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isAuthenticNodedResponse, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { queryGanetiHaProperties, queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
+import {
+  queryGanetiHaProperties,
+  queryResourcePlacement,
+  REMOTE_PORT,
+  type ResourcePlacement,
+} from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import {
   FENCING_DELAY_PER_ATTEMPT_MS,
@@ -21,7 +26,7 @@ import {
   readFencingDelayRecords,
 } from '../pacemaker/fencing-delays.ts';
 import { readRingSequence } from '../pacemaker/membership.ts';
-import { reprobeResource } from '../permissions/pacemaker.ts';
+import { reconnectRemoteNode, reprobeResource } from '../permissions/pacemaker.ts';
 import { setProperty } from '../permissions/records.ts';
 import { buildPermissionContext, type PermissionContextFacts } from '../permissions/rules/context.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
@@ -34,6 +39,7 @@ import {
   type FencingDelayDecision,
   findFencingDelayReason,
   hasQuorumJustReturned,
+  isDelayTiedToRing,
   isNodeUnseenSinceClusterStart,
 } from './rules/fencing-delay.ts';
 import { type ClusterNode, findPacemakerNode } from './rules/node.ts';
@@ -99,6 +105,9 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
     const wouldWaitForever = !isRecorded && !isBooting && next.reason !== 'pause';
     if (wouldWaitForever) return 'fence';
 
+    const isReconnecting = await reconnectIfRemote(env, node, assessment.state);
+    if (isReconnecting) return 'refuse';
+
     isHolding = true;
     fallback = 'refuse';
     await env.clock.sleep(POLL_MS);
@@ -111,6 +120,25 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
 
   // This attempt is out of time, so fail it. Pacemaker retries the fencing, and the delay continues then.
   return 'refuse';
+}
+
+/**
+ * Has Pacemaker connect to a lost remote node whose daemon is reachable again, and returns whether it did. A
+ * member rejoins by itself, whereas Pacemaker would connect to a remote node only after fencing it.
+ * Scenario: `a-remote-node-that-is-cut-off-during-a-pause-keeps-its-power`.
+ */
+async function reconnectIfRemote(env: Env, node: string, state: ClusterState): Promise<boolean> {
+  const isLost = state.nodes.some(({ name, type, online }) => name === node && type === 'remote' && !online);
+  const address =
+    isLost && state.quorum ? findPrimaryIp(node, state, readSsconf(env.files).value) : undefined;
+  if (address === undefined) return false;
+
+  const probe = await env.net.probeTcp(address, REMOTE_PORT, ANSWER_MS.connect);
+  if (probe.kind !== 'ok') return false;
+
+  env.log('info', `${node} answers again, so Pacemaker connects to it instead of fencing it`);
+  await reconnectRemoteNode(env, node, TIMEOUT_MS);
+  return true;
 }
 
 /**
@@ -271,7 +299,8 @@ async function assessHold(
   const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
   const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
   const reason = decision.kind === 'hold' ? decision.reason : (previous?.reason ?? 'answers');
-  const next = { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs };
+  const ringOfRecord = isDelayTiedToRing(node, state, reason) ? ring : 0;
+  const next = { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring: ringOfRecord, failedMs };
   return { decision, previous, next: addFirstAnswer(next, previous, isAnswering), state, placement };
 }
 
@@ -324,7 +353,7 @@ export async function predictFencingTime(
   const waitMs = readNodeRejoinTimeoutMs(clusterTags);
   const heldFor = findFencingDelayReason({
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
-    canWait: waitMs > 0 && pacemaker?.type === 'member',
+    canWait: waitMs > 0 && pacemaker !== undefined,
     isUnseen: noticedMs === null,
     isAfterRestart: false,
     isAnswering: await askIfAnswering(env, primaryIps.get(node)),

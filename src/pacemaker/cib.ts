@@ -57,6 +57,9 @@ function readGanetiName(node: XmlElement): string | undefined {
   return pair?.attributes.value;
 }
 
+/** The TCP port of Pacemaker Remote. */
+export const REMOTE_PORT = 3121;
+
 /** The base command line of crm_mon. It prints only the sections that a further `--include` names. */
 export const CRM_MON_COMMAND = ['crm_mon', '--one-shot', '--output-as=xml', '--exclude=all'] as const;
 

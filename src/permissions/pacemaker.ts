@@ -3,8 +3,10 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { CommandLine } from '../env/tools.ts';
+import { setTransientMaintenanceMode } from '../pacemaker/changes/attributes.ts';
 import {
   cleanUpFailedStarts,
+  cleanUpRemoteConnection,
   cleanUpResources,
   enableResource,
   refreshResource,
@@ -24,6 +26,18 @@ export function configurePacemaker(
 ): Promise<Attempt> {
   return runIfAllowed(env, permissionContext, 'configure-pacemaker', () => runCibChangeCommand(env, change));
 }
+
+/** Lets this remote node disconnect without being fenced. `name` is its name in Pacemaker. */
+export function unmanageForShutdown(
+  env: Env,
+  permissionContext: PermissionContextFor<'go-down'>,
+  name: string,
+): Promise<Attempt> {
+  return runIfAllowed(env, permissionContext, 'go-down', () => setTransientMaintenanceMode(env, name));
+}
+
+/** Makes Pacemaker connect to a lost remote node again, instead of fencing it. */
+export const reconnectRemoteNode = declareAlwaysAllowed('clear-failures', cleanUpRemoteConnection);
 
 /** Makes Pacemaker probe failed resources again, unless it is busy. Returns whether the cleanup was done. */
 export const clearFailedResources = declareAlwaysAllowed('clear-failures', cleanUpResources);

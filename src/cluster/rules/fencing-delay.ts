@@ -62,9 +62,7 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
   const target = state.nodes.find(({ name }) => name === facts.node);
   if (target === undefined || !isOnlyPacemakerAsking(facts)) return { kind: 'fence' };
 
-  // A lost remote node cannot return, because Pacemaker reconnects to it only after fencing it.
-  const canReturn = target.type === 'member' || facts.isUnseen;
-  const isCleanAgain = canReturn && !target.unclean;
+  const isCleanAgain = !target.unclean;
   if (isCleanAgain && (target.online || target.pending)) return { kind: 'returned' };
 
   // Trust "no quorum" only if there is a DC, because the quorum is not known during a DC election.
@@ -72,7 +70,7 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
   const isCalledOff = isCleanAgain || state.maintenanceMode || !state.stonithEnabled;
   if (facts.isHeld && (isMinority || isCalledOff)) return { kind: 'outdated' };
 
-  const reason = findFencingDelayReason({ ...facts, canWait: canReturn && facts.hasTimeLeft });
+  const reason = findFencingDelayReason({ ...facts, canWait: facts.hasTimeLeft });
   if (reason !== undefined) return { kind: 'hold', reason };
 
   return facts.isUnseen ? decideOnUnseenNode(facts) : { kind: 'fence' };
@@ -192,4 +190,19 @@ export function computeElapsedFencingDelayMs(
   if (hold === undefined || hold.state === 'returned') return undefined;
   if (isFencingDelayActive(hold, nowMs)) return hold.waitedMs + Math.abs(nowMs - hold.writtenMs);
   return hold.ring === ring ? hold.waitedMs + FENCING_DELAY_PER_ATTEMPT_MS : undefined;
+}
+
+/**
+ * Whether the record of a delay counts for as long as Corosync's ring lasts, instead of only while it is fresh.
+ *
+ * A remote node leaves and returns without a new ring, so its next outage would inherit the time waited. The
+ * waits after a start of the cluster stay tied to the ring, because they hold up the fencing of a dead node.
+ */
+export function isDelayTiedToRing(
+  node: string,
+  { nodes }: ClusterState,
+  reason: FencingDelayReason,
+): boolean {
+  const isRemote = nodes.some(({ name, type }) => name === node && type === 'remote');
+  return !isRemote || reason === 'boot' || reason === 'restart';
 }

@@ -40,6 +40,14 @@ export async function refreshResource(env: Env, id: string, node: string, timeou
 }
 
 /**
+ * Makes Pacemaker forget that its connection to a remote node has failed. It then connects again, and fences
+ * the node only if that fails. Call it only during a fencing attempt, while Pacemaker starts nothing.
+ */
+export async function cleanUpRemoteConnection(env: Env, node: string, timeoutMs: number): Promise<void> {
+  await runTool(env, ['crm_resource', '--cleanup', '--resource', node], timeoutMs);
+}
+
+/**
  * Deletes the fail counts that keep a resource from starting on the given nodes, and returns whether any
  * deletion worked.
  *

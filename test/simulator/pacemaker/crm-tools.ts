@@ -406,7 +406,16 @@ interface ResourceResets {
   refresh(resource: ResourceId, node: string | undefined): void;
 }
 
-function runCrmResource({ args }: ProgramCall, { cleanUp, refresh }: ResourceResets): CommandOutcome {
+function runCrmResource(
+  { args, partition }: ProgramCall,
+  { cleanUp, refresh }: ResourceResets,
+): CommandOutcome {
+  const remoteNode = partition.nodes.get(parseOptions(args).get('--resource') ?? '');
+  if (args.includes('--cleanup') && remoteNode?.member.isRemote) {
+    remoteNode.isCleanedUp = true;
+    return exited(0, '');
+  }
+
   const resource = RESOURCES.find((id) => id === parseOptions(args).get('--resource'));
   if (args.includes('--refresh') && resource !== undefined) {
     refresh(resource, parseOptions(args).get('--node'));

@@ -51,6 +51,8 @@ export interface NodeStatus {
   history: History;
   /** The last connection to a remote node: the `run` of its daemon, and when the daemon last answered. */
   connection?: { readonly run: number; readonly answeredMs: number };
+  /** Whether `crm_resource --cleanup` has deleted the failure of the connection to the remote node. */
+  isCleanedUp?: boolean;
   /** Whether a member is trying to connect to the remote node. crm_mon shows it as online meanwhile. */
   connecting?: boolean;
   /** Whether the remote node was fenced since the last connection. */

@@ -1,5 +1,6 @@
 // Pacemaker Remote nodes, and the connections to them.
 
+import { REMOTE_PORT } from '../../../src/pacemaker/cib.ts';
 import { update } from '../world/world.ts';
 import {
   type Cluster,
@@ -51,6 +52,13 @@ export function watchRemoteNodes(cluster: Cluster, changed: (partition: Partitio
     world.clock.after(CHECK_MS, check);
   };
   if (remote.length > 0) check();
+
+  world.services.push({
+    tcp: (host, port) => {
+      const isListening = remote.some((member) => member.host === host && member.pacemaker === 'running');
+      return port === REMOTE_PORT && isListening ? { kind: 'accepts', tls: true } : undefined;
+    },
+  });
 }
 
 /**
@@ -79,7 +87,10 @@ function keepConnection(
   return true;
 }
 
-/** Connects to a remote node when due, and returns whether that worked. An unclean node is fenced first. */
+/**
+ * Connects to a remote node when due, and returns whether that worked. An unclean node is fenced first,
+ * unless the failure of its connection was cleaned up.
+ */
 function tryConnection(
   { world, configuration }: Cluster,
   partition: Partition,
@@ -89,8 +100,10 @@ function tryConnection(
   const { member, connection } = status;
   const nowMs = world.clock.now();
   const isDue = (nowMs - (connection?.answeredMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
-  const isConnecting =
-    partition.quorate && (!status.seen || (isDue && !computeNodeFlags(status, configuration).unclean));
+  const isRetried =
+    status.isCleanedUp === true || (isDue && !computeNodeFlags(status, configuration).unclean);
+  const isConnecting = partition.quorate && (!status.seen || isRetried);
+  status.isCleanedUp = false;
 
   if (isConnecting !== status.connecting) markChanged(partition);
   status.connecting = isConnecting;

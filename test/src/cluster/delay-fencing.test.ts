@@ -278,10 +278,7 @@ describe('the predicted fencing', () => {
     assert.equal((await predict(await idleCluster(), null)).heldFor, 'boot');
   });
 
-  it('does not wait for a remote node, or if the wait is switched off', async () => {
-    assert.deepEqual(await predict(await idleCluster({ remote: ['h3'], not_master_capable: ['h3'] })), {
-      atMs: 5_000,
-    });
+  it('does not wait if the wait is switched off', async () => {
     assert.deepEqual(await predict(await idleCluster({ tags: ['ocf:node-offline:return-wait:0'] })), {
       atMs: 5_000,
     });

@@ -9,6 +9,7 @@ import {
   decideFencingDelay,
   type FencingDelayFacts,
   hasQuorumJustReturned,
+  isDelayTiedToRing,
   isNodeUnseenSinceClusterStart,
 } from '../../../../src/cluster/rules/fencing-delay.ts';
 import type { ResourceAgentInstance } from '../../../../src/pacemaker/cib.ts';
@@ -59,7 +60,7 @@ describe('the fencing of a lost node', () => {
     ['goes on after the time of a boot', { ...LATE, waitedMs: BOOT_GRACE_MS }, 'fence'],
     ['waits while the node answers', { isAnswering: true }, 'answers'],
     ['goes on when that time is over', { isAnswering: true, hasTimeLeft: false }, 'fence'],
-    ['does not wait for a remote node, which cannot return', { isAnswering: true, b: REMOTE }, 'fence'],
+    ['waits while a remote node answers', { isAnswering: true, b: REMOTE }, 'answers'],
     ['goes on for a node that Pacemaker does not list', { ...PAUSED, nodes: [] }, 'fence'],
     ['goes on if a person asks for it, too', { ...PAUSED, fenceEvents: [ASKED, BY_HAND] }, 'fence'],
     ['goes on if nobody is known to ask', { ...PAUSED, fenceEvents: [] }, 'fence'],
@@ -80,9 +81,9 @@ describe('the fencing of a lost node', () => {
     ['ends when the node joins', { b: { pending: true, unclean: false } }, 'returned'],
     ['goes on for a node that is online, but unclean', { b: { online: true } }, 'fence'],
     [
-      'goes on for a remote node that looks online',
+      'ends when a remote node is connected again',
       { isHeld: true, b: { ...REMOTE, online: true, unclean: false } },
-      'fence',
+      'returned',
     ],
     ['goes on at first although the node is not unclean', { b: { unclean: false } }, 'fence'],
     ['waits on if nothing has changed', HELD, 'pause'],
@@ -200,4 +201,15 @@ describe('the time that was waited for a node', () => {
   ] as const) {
     it(title, () => assert.equal(computeElapsedFencingDelayMs(hold, ring, nowMs), expected));
   }
+});
+
+it('the next outage of a remote node does not inherit the time waited for a pause or for an answer', () => {
+  const state = clusterStateOf({ nodes: [pacemakerNode('a'), pacemakerNode('b', REMOTE)] });
+  const listTied = (node: string): readonly string[] =>
+    (['pause', 'answers', 'restart', 'boot'] as const).filter((reason) =>
+      isDelayTiedToRing(node, state, reason),
+    );
+
+  assert.deepEqual(listTied('a'), ['pause', 'answers', 'restart', 'boot']);
+  assert.deepEqual(listTied('b'), ['restart', 'boot']);
 });
