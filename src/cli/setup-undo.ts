@@ -52,7 +52,9 @@ function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
 
   const isOwn = mayTearDownCluster(facts);
   if (isOwn) {
-    print('Then Pacemaker and Corosync are stopped on all nodes, and their configuration is deleted.\n');
+    print(
+      'Then Pacemaker and Corosync are stopped on all nodes, and their configuration and keys are deleted.\n',
+    );
   }
   if (isOwn && planRemoteNodeTeardown(facts).length > 0) {
     print('Pacemaker Remote is stopped, too. Nodes that were master capable before become so again.\n');

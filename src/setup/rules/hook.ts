@@ -1,6 +1,7 @@
 // Decides which node changes the Ganeti pre-hook rejects, and what the post-hook advises the administrator.
 
 import type { CommandOutcome } from '../../env/env.ts';
+import { DOCS_DIR } from '../../env/paths.ts';
 import { FORCED_JOB_REASON } from '../../ganeti/job-preconditions.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { EXIT_COMMAND_NOT_FOUND } from '../../ganeti/ssh.ts';
@@ -174,6 +175,18 @@ export function adviseOnPacemakerNodeMismatch(
     return `${node} was removed, but Pacemaker still has it. ${FOLLOW}`;
   }
   return undefined;
+}
+
+/** Returns a warning if a removed node may not have run the hook that deletes its keys and passwords. */
+export function warnOfKeptSecrets(
+  hook: string,
+  node: string,
+  seen: Pick<PacemakerNode, 'online'> | undefined,
+): readonly string[] {
+  if (hook !== 'node-remove' || seen?.online === true) return [];
+  return [
+    `If ${node} was offline or unreachable, it still has keys and passwords of the cluster. Wipe it, or see ${DOCS_DIR}/how-to/add-remove-nodes.md`,
+  ];
 }
 
 interface LeaveFacts {

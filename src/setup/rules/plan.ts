@@ -40,6 +40,7 @@ import {
   planPacemakerNodeRemoval,
   planRemoteNodeRemovals,
   planRemoteNodes,
+  REMOTE_KEY_FILE,
   toPacemakerName,
 } from './remote.ts';
 import {
@@ -372,7 +373,7 @@ export function buildLeaveClusterCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
     ? 'for unit in sbd corosync-qdevice; do systemctl disable $unit 2>/dev/null; done; systemctl disable --now pacemaker corosync'
     : buildClusterStopCommand(false);
-  return `${stop} && rm -f ${COROSYNC_CONF_FILE} ${COROSYNC_KEY_FILE} ${QDEVICE_CA_FILE} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
+  return `${stop} && rm -f ${COROSYNC_CONF_FILE} ${COROSYNC_KEY_FILE} ${REMOTE_KEY_FILE} ${QDEVICE_CA_FILE} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
 }
 
 interface MembersPlan {

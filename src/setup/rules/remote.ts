@@ -8,9 +8,6 @@ import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 /** The default limit on full members. Each additional member makes Corosync slower to detect a failure. */
 export const DEFAULT_MAX_COROSYNC_MEMBERS = 16;
 
-/** The TCP port of Pacemaker Remote. */
-export const REMOTE_PORT = 3121;
-
 /** The key file with which members and remote nodes authenticate each other. */
 export const REMOTE_KEY_FILE = '/etc/pacemaker/authkey';
 
@@ -254,8 +251,8 @@ function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupSt
 }
 
 /**
- * Plans the steps that stop the connection resources of remote nodes. These steps must come before Pacemaker
- * Remote stops, because Pacemaker 2.1.5 fences a connected node even if its daemon stops normally.
+ * Plans the steps that stop the connection resources of remote nodes. Pacemaker would otherwise
+ * keep trying to connect.
  */
 function disconnect(names: readonly string[]): readonly SetupStep[] {
   if (names.length === 0) return [];
@@ -297,6 +294,12 @@ export function planPacemakerNodeRemoval(name: string): SetupStep {
   return { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] };
 }
 
+/** Returns the shell command that stops Pacemaker Remote on one node, and deletes its key. */
+export function buildRemoteLeaveCommand(hasSystemd: boolean): string {
+  const stop = hasSystemd ? 'systemctl disable --now pacemaker_remote' : 'service pacemaker_remote stop';
+  return `${stop} && rm -f ${REMOTE_KEY_FILE}`;
+}
+
 /**
  * Plans the steps that disconnect and stop the remote nodes, and make them master capable again.
  *
@@ -306,9 +309,6 @@ export function planPacemakerNodeRemoval(name: string): SetupStep {
 export function planRemoteNodeTeardown(facts: SetupFacts): readonly SetupStep[] {
   const online = listOnlineNodes(facts);
   const remote = online.filter((node) => isConfiguredAsRemote(facts, node));
-  const stop = facts.hasSystemd
-    ? 'systemctl disable --now pacemaker_remote'
-    : 'service pacemaker_remote stop';
 
   const program = 'gnt-node';
   const restore = ({ name }: SetupNode): readonly SetupStep[] => [
@@ -320,7 +320,7 @@ export function planRemoteNodeTeardown(facts: SetupFacts): readonly SetupStep[] 
   const connections = masterReport?.isRunning === true ? masterReport.connections : [];
   return [
     ...disconnect(connections.map(({ name }) => name)),
-    ...planCommandOnNodes('stop Pacemaker Remote', remote, stop),
+    ...planCommandOnNodes('stop Pacemaker Remote', remote, buildRemoteLeaveCommand(facts.hasSystemd)),
     ...online.filter(({ wasMasterCapable }) => wasMasterCapable).flatMap(restore),
   ];
 }

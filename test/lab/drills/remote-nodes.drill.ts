@@ -1,4 +1,4 @@
-// Three members and three Pacemaker Remote nodes, from `gnt-ha setup` to `--undo`.
+// Three members with Pacemaker Remote nodes, from `gnt-ha setup` to `--undo`.
 
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { listNodesRunning, removePacemakerCluster, setupCommand } from '../configure.ts';
-import { addInstances, masterOf } from '../instances.ts';
+import { addInstances, masterOf, removeInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
@@ -21,6 +21,8 @@ const REMOTE = ['h4', 'h5', 'h6'];
 
 /** Debian's package gives each real host a key of its own. */
 const NEW_KEY = 'head -c 4096 /dev/urandom >/etc/pacemaker/authkey';
+
+const LIST_KEYS = 'ls /etc/pacemaker/authkey /etc/corosync/authkey 2>/dev/null; true';
 
 const H4_ON_H1 = '<rsc_location id="h4-on-h1" rsc="h4" node="h1" score="100"/>';
 
@@ -64,12 +66,13 @@ async function prepare(lab: Lab): Promise<void> {
   await removePacemakerCluster(lab);
   await Promise.all(lab.hosts.map((host) => run(lab, host, NEW_KEY)));
   await run(lab, 'h1', 'gnt-cluster modify --candidate-pool-size 3');
-  for (const host of REMOTE) {
+  const remote = lab.hosts.filter((host) => REMOTE.includes(host));
+  for (const host of remote) {
     await run(lab, 'h1', `gnt-node modify -C no ${host}`);
     copyFileSync(deb, join(lab.paths.shared, host, 'remote.deb'));
   }
-  await Promise.all(REMOTE.map((host) => run(lab, host, 'apt-get -qy install /lab/remote.deb')));
-  await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h6' }]);
+  await Promise.all(remote.map((host) => run(lab, host, 'apt-get -qy install /lab/remote.deb')));
+  await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: remote.at(-1) ?? '' }]);
 }
 
 async function setUp(lab: Lab): Promise<void> {
@@ -102,7 +105,6 @@ async function makeCandidate(lab: Lab): Promise<void> {
   await run(lab, 'h1', 'gnt-node modify --master-capable=no --auto-promote h5');
 }
 
-/** Pacemaker 2.1.5 fences a connected node when its daemon stops, as it does in each reboot. */
 async function maintain(lab: Lab): Promise<void> {
   assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4'), /You may switch it off/);
   await run(lab, 'h4', 'systemctl stop pacemaker_remote');
@@ -164,23 +166,9 @@ async function killMaster(lab: Lab): Promise<void> {
   assert.deepEqual(await lab.hostsOn(), ['h2', 'h3', 'h4', 'h5'], 'no living node was fenced');
 }
 
-/** The standby of the shutdown must not outlast the boot. For Pacemaker 2.1.5 see `maintain`. */
-async function reboot(lab: Lab): Promise<void> {
-  if ((await run(lab, 'h2', 'crm_mon --version')).includes(' 2.1.5')) return;
-  const mark = markNow(lab);
-  await lab.shutdown('h5');
-  await lab.boot('h5');
-  const isBack = async (): Promise<true | NotYet> => {
-    const nodes = listNodesRunning(await lab.crmMon('h2'), 'ganeti-node');
-    return nodes.includes('h5') || new NotYet(`ganeti-node on ${nodes.join(' ')}`);
-  };
-  await lab.waitFor('ganeti-node on h5 again', isBack, 240_000, 1_000);
-  assert.deepEqual(fencingsSince(lab, mark), []);
-}
-
 async function removeAndUndo(lab: Lab): Promise<void> {
   const master = await masterOf(lab);
-  await run(lab, master, 'gnt-node remove h6');
+  assert.match(await run(lab, master, 'gnt-node remove h6 2>&1'), /it still has keys and passwords/);
   const refusal = 'grep "h1.lab.test is offline" /var/log/ganeti-ha/setup.log';
   await lab.waitFor('the refusal of the hook', () => lab.exec(master, refusal), 60_000);
   const plan = await run(lab, master, 'gnt-ha setup --dry-run');
@@ -192,6 +180,7 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   assert.match(await run(lab, master, 'gnt-ha setup --undo --yes'), /^Done/m);
   for (const host of ['h2', 'h3', 'h4', 'h5']) {
     assert.equal(await run(lab, host, 'pidof corosync pacemakerd pacemaker-remoted || true'), '');
+    assert.equal(await run(lab, host, LIST_KEYS), '');
   }
   assert.match(
     await run(lab, master, 'gnt-node list --no-headers -o master_capable,tags h4 h5'),
@@ -212,12 +201,109 @@ testInLab(
       bringBack,
       cutWithoutFencing,
       killMaster,
-      reboot,
       removeAndUndo,
     ]) {
       const beganMs = Date.now();
       await step(lab);
       t.diagnostic(`${step.name}: ${Math.round((Date.now() - beganMs) / 1000)} s`);
     }
+  },
+);
+
+/** Waits until h4 is connected, and runs its agent. A standby or maintenance mode of its stop must have ended. */
+async function waitUntilInService(lab: Lab): Promise<void> {
+  const isBack = async (): Promise<true | NotYet> => {
+    const xml = await lab.crmMon('h1');
+    const [node = ''] = /<node name="h4"[^>]*>/.exec(xml) ?? [];
+    const isUsable = /online="true" standby="false".* maintenance="false".* unclean="false"/.test(node);
+    return (isUsable && listNodesRunning(xml, 'ganeti-node').includes('h4')) || new NotYet(node);
+  };
+  await lab.waitFor('ganeti-node on h4', isBack, 240_000, 1_000);
+}
+
+async function cutUntilLost(lab: Lab): Promise<void> {
+  await lab.cut('h4');
+  const isLost = async (): Promise<boolean> =>
+    /<node name="h4"[^>]* online="false"/.test(await lab.crmMon('h1'));
+  await lab.waitFor('the loss of the connection to h4', isLost, 90_000, 1_000);
+}
+
+/** What may happen to the healthy remote node h4. */
+const EVENTS: Readonly<Record<string, (lab: Lab) => Promise<unknown>>> = {
+  'a restart of its daemon, as in an upgrade': (lab) => run(lab, 'h4', 'systemctl restart pacemaker_remote'),
+
+  'a crash of its daemon': async (lab) => {
+    await run(lab, 'h4', 'kill -KILL $(pidof pacemaker-remoted)');
+    const hasReconnected = (): Promise<string> =>
+      run(lab, 'h1', 'cibadmin --query --scope crm_config | grep "ganeti-ha-hold-h4.*held answers"');
+    await lab.waitFor('the delay of the fencing', hasReconnected, 60_000, 1_000);
+  },
+
+  'a lost network during a pause': async (lab) => {
+    await run(lab, 'h1', 'gnt-ha pause --for 1h');
+    await cutUntilLost(lab);
+    await lab.heal('h4');
+    await waitUntilInService(lab);
+    await run(lab, 'h1', 'gnt-ha resume --yes');
+  },
+
+  'a lost network in observe mode, just before the cluster is armed again': async (lab) => {
+    await run(lab, 'h1', 'gnt-ha setup --mode observe --yes; true');
+    await cutUntilLost(lab);
+    await lab.heal('h4');
+    await run(lab, 'h1', 'gnt-ha setup --mode armed --yes; true');
+    assert.equal(await run(lab, 'h1', 'crm_attribute --query --quiet --name stonith-enabled'), 'true\n');
+  },
+
+  "a restart of its daemon in Pacemaker's maintenance mode": async (lab) => {
+    await run(lab, 'h1', 'gnt-ha pause --maintenance-mode && crm_resource --wait');
+    await run(lab, 'h4', 'systemctl restart pacemaker_remote');
+    await run(lab, 'h1', 'gnt-ha resume --yes');
+  },
+
+  'a shutdown, after the key was replaced': async (lab) => {
+    await run(lab, 'h1', `${NEW_KEY}; gnt-ha setup --yes; true`);
+    assert.equal(await run(lab, 'h4', KEY_HASH), await run(lab, 'h1', KEY_HASH));
+    await lab.shutdown('h4');
+    await waitForState(lab, 'h4', 'left');
+    await lab.boot('h4');
+  },
+};
+
+const KEY_HASH = 'sha256sum /etc/pacemaker/authkey';
+
+async function removeRunningNode(lab: Lab): Promise<void> {
+  await removeInstances(lab, ['web1']);
+  assert.doesNotMatch(await run(lab, 'h1', 'gnt-node remove h4 2>&1'), /still has keys/);
+
+  const leftovers = `${LIST_KEYS}; pidof pacemaker-remoted; ls /etc/ganeti-ha/setup.yaml 2>/dev/null; true`;
+  const isClean = async (): Promise<true | NotYet> => {
+    const found = await run(lab, 'h4', leftovers);
+    const isKnown = /<node name="h4"|fence-h4/.test(await lab.crmMon('h1'));
+    return (found === '' && !isKnown) || new NotYet(`${found} known to Pacemaker: ${isKnown}`);
+  };
+  await lab.waitFor('h4 without its key', isClean, 120_000, 1_000);
+}
+
+testInLab(
+  'a healthy remote node keeps its power, and a removed one keeps no key',
+  () => openOwnLab(4, { watcher: true }),
+  async (lab, t) => {
+    await prepare(lab);
+    await run(lab, 'h1', `${setupCommand(lab.hosts)} --set corosync.members=3 --yes`);
+    const mark = markNow(lab);
+
+    for (const [title, cause] of Object.entries(EVENTS)) {
+      await t.test(`it is in service again after ${title}`, async () => {
+        await cause(lab);
+        await waitUntilInService(lab);
+        await run(lab, 'h1', 'crm_resource --wait');
+        assert.deepEqual(fencingsSince(lab, mark), []);
+      });
+      assert.deepEqual(await lab.hostsOn(), lab.hosts);
+    }
+
+    await t.test('it deletes its key when it is removed', () => removeRunningNode(lab));
+    assert.deepEqual(fencingsSince(lab, mark), []);
   },
 );

@@ -11,6 +11,7 @@ import {
   mayRemovedNodeStopPacemaker,
   type NodeChange,
   readNodeChange,
+  warnOfKeptSecrets,
 } from '../../../../src/setup/rules/hook.ts';
 
 interface Cluster {
@@ -140,3 +141,12 @@ for (const [title, thirdNode, inService, maintenanceMode, expected] of [
       expected,
     ));
 }
+
+it('only the removal of a node that was out of the cluster warns that it keeps its keys', () => {
+  assert.match(
+    warnOfKeptSecrets('node-remove', 'h4', { online: false }).join(),
+    /h4 .* still has keys.*Wipe it/,
+  );
+  assert.deepEqual(warnOfKeptSecrets('node-remove', 'h4', { online: true }), []);
+  assert.deepEqual(warnOfKeptSecrets('node-add', 'h4', undefined), []);
+});
