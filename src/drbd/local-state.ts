@@ -4,8 +4,7 @@ import * as v from 'valibot';
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_STATE_FILE } from '../env/paths.ts';
-import { parseJson } from '../ganeti/json.ts';
-import { replacePersistentFile } from '../state/state-file.ts';
+import { type PersistentFile, readPersistentFile, replacePersistentFile } from '../state/state-file.ts';
 import {
   type AbsenceRecord,
   areRecordsIncomplete,
@@ -87,17 +86,17 @@ function parseLocalState(content: unknown): LocalDrbdState {
   return v.parse(LOCAL_STATE, Object(content));
 }
 
+const FILE: PersistentFile = { path: DRBD_STATE_FILE, kind: 'drbd', rewrite: parseLocalState };
+
 /**
  * Reads the local DRBD state file.
  *
  * The file says whether this node must store a newer-data record before it writes without a DRBD peer. A
- * missing file means no. A damaged file means yes, to be safe.
+ * missing file means no. A damaged file or a newer format means yes, to be safe.
  */
 export function readLocalDrbdState({ files }: Env): LocalDrbdState {
-  const read = files.read(DRBD_STATE_FILE);
-  if (read.kind === 'missing') return parseLocalState({ duty: { kind: 'none' } });
-
-  return parseLocalState(read.kind === 'ok' ? parseJson(read.value) : undefined);
+  const isMissing = files.stat(DRBD_STATE_FILE).kind === 'missing';
+  return parseLocalState(isMissing ? { duty: { kind: 'none' } } : readPersistentFile({ files }, FILE));
 }
 
 /**
@@ -158,8 +157,6 @@ export function listNodesWithIncompleteRecords(records: DrbdCibState): readonly 
 /** Merges `change` into the local DRBD state. The file is written only if its content changes. */
 export function updateLocalDrbdState(env: Env, change: Partial<LocalDrbdState>): Attempt {
   const before = readLocalDrbdState(env);
-  const text = JSON.stringify({ ...before, ...change });
-  if (text === JSON.stringify(before)) return DONE;
-
-  return replacePersistentFile(env, { path: DRBD_STATE_FILE, rewrite: parseLocalState }, text);
+  const after = { ...before, ...change };
+  return JSON.stringify(after) === JSON.stringify(before) ? DONE : replacePersistentFile(env, FILE, after);
 }

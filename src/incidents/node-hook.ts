@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Command, CommandOutcome, Env, Log } from '../env/env.ts';
+import { formatStored } from '../env/formats.ts';
 import {
   NODE_DIAGNOSE_LOCK_FILE,
   NODE_REPAIR_LOCK_FILE,
@@ -15,7 +16,13 @@ import { readHookRequest } from '../ganeti/hooks.ts';
 import { parseJson, toAsciiJson } from '../ganeti/json.ts';
 import { FAULT_STATUSES } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
-import { hasFields, isNumber, isText, makeValidatorOptional, readStateFile } from '../state/state-file.ts';
+import {
+  hasFields,
+  isNumber,
+  isText,
+  makeValidatorOptional,
+  readPersistentFile,
+} from '../state/state-file.ts';
 
 // The directories of the administrator's commands are those of Ganeti's doc/design-repaird.rst.
 const DIAGNOSE_COMMANDS_DIR = '/etc/ganeti/node-diagnose-commands';
@@ -249,13 +256,14 @@ export async function repairNode(env: Env): Promise<RepairCommandReply> {
 function readRepair(env: Env, file: string): RepairCommandReply | undefined {
   if (env.files.lstat(file).kind === 'missing') return undefined;
 
-  const ended = readStateFile<EndedCommand>(env, file, {
+  const stored = readPersistentFile(env, { path: file, kind: 'repair-command' });
+  const hasEnded = hasFields<EndedCommand>(stored, {
     state: (value) => value === 'ended',
     code: makeValidatorOptional(isNumber),
     output: isText,
     problem: makeValidatorOptional(isText),
   });
-  return ended ?? { state: 'interrupted' };
+  return hasEnded ? stored : { state: 'interrupted' };
 }
 
 async function startRepair(
@@ -278,7 +286,7 @@ async function startRepair(
 
   // Create the command's state file exclusively, so that the command cannot start twice. The lock normally
   // ensures that, but it is skipped if /run is full.
-  const created = env.files.create(file, toAsciiJson({ state: 'interrupted' }));
+  const created = env.files.create(file, formatStored('repair-command', { state: 'interrupted' }));
   if (created.kind === 'exists') return { state: 'running' };
 
   // Unlike `create`, `append` syncs the command's state file to disk. Without the sync, a command that
@@ -292,7 +300,7 @@ async function startRepair(
   const input = JSON.stringify(report);
   const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS_DIR, command, REPAIR_TIMEOUT_MS), input });
   const ended = describeEnd(command, outcome);
-  env.files.write(file, toAsciiJson(ended));
+  env.files.write(file, formatStored('repair-command', ended));
   return ended;
 }
 

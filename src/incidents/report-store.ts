@@ -5,9 +5,9 @@ import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 import { INCIDENT_REPORTS_FILE } from '../env/paths.ts';
 import { runHookOn } from '../ganeti/hooks.ts';
-import { asList, parseAs, parseJson, toAsciiJson } from '../ganeti/json.ts';
+import { asList, asRecord, parseAs, parseJson, toAsciiJson } from '../ganeti/json.ts';
 import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
-import { type PersistentFile, replacePersistentFile } from '../state/state-file.ts';
+import { type PersistentFile, readPersistentFile, replacePersistentFile } from '../state/state-file.ts';
 
 /** The name of the node hook through which the reports are exchanged. */
 export const FAULT_REPORTS_HOOK_NAME = 'maintd-reports';
@@ -39,15 +39,19 @@ function listReports(content: unknown): readonly StoredFaultReport[] {
     .filter((report) => report !== undefined);
 }
 
-const FILE: PersistentFile = { path: INCIDENT_REPORTS_FILE, rewrite: listReports };
+const FILE: PersistentFile = {
+  path: INCIDENT_REPORTS_FILE,
+  kind: 'fault-reports',
+  rewrite: (content) => ({ reports: listReports(asRecord(content).reports) }),
+};
 
 /** Adds reports to this node's file, and returns its content, newest first. Drops the oldest to make room. */
 function store(
   { files }: Pick<Env, 'files'>,
   added: readonly StoredFaultReport[],
 ): readonly StoredFaultReport[] {
-  const before = files.read(INCIDENT_REPORTS_FILE).value ?? '[]';
-  const newestFirst = [...added, ...listReports(parseJson(before))].sort(
+  const before = listReports(asRecord(readPersistentFile({ files }, FILE)).reports);
+  const newestFirst = [...added, ...before].sort(
     (left, right) => right.atMs - left.atMs || left.uuid.localeCompare(right.uuid),
   );
 
@@ -61,8 +65,7 @@ function store(
     kept.push(report);
   }
 
-  const after = toAsciiJson(kept);
-  if (after !== before) replacePersistentFile({ files }, FILE, after);
+  if (toAsciiJson(kept) !== toAsciiJson(before)) replacePersistentFile({ files }, FILE, { reports: kept });
   return kept;
 }
 

@@ -2,6 +2,7 @@
 
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { migrateStored } from '../env/formats.ts';
 import { parseDuration } from '../env/typed-times.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
@@ -364,6 +365,9 @@ export const PROPERTY_SET_ID = 'ganeti-ha-orders';
  */
 export const PROPERTY_PREFIX = 'ganeti-ha-';
 
+/** The property with the format version of all our properties. Without it, they have format 1. */
+export const FORMAT_PROPERTY = `${PROPERTY_PREFIX}format`;
+
 /**
  * Reads ganeti-ha's cluster properties from this node's live CIB. cib.xml is not used, because it is outdated
  * if the disk is full.
@@ -380,7 +384,11 @@ export async function queryGanetiHaProperties(
     .filter(({ attributes }) => attributes.id === PROPERTY_SET_ID)
     .flatMap((set) => childrenOf(set, 'nvpair'))
     .map(({ attributes: { name = '', value = '' } }) => [name, value]);
-  return { kind: 'ok', value: Object.fromEntries(pairs) };
+  const { [FORMAT_PROPERTY]: format = '1', ...stored } = Object.fromEntries(pairs);
+
+  const properties = migrateStored('properties', { ...stored, format: Number(format) });
+  if (properties !== undefined) return { kind: 'ok', value: properties as Record<string, string> };
+  return failure(`the records in Pacemaker have format ${format}, which needs a newer version of ganeti-ha`);
 }
 
 const TIMEOUT_MS = 5_000;

@@ -17,7 +17,13 @@ import {
 } from '../env/paths.ts';
 import { formatProcessIdentity, isSameProcessRunning, readFileOrEmpty } from '../env/process.ts';
 import { ssconfPath } from '../ganeti/ssconf.ts';
-import { isNumber, type PersistentFile, replacePersistentFile } from './state-file.ts';
+import {
+  hasFields,
+  isNumber,
+  type PersistentFile,
+  readPersistentFile,
+  replacePersistentFile,
+} from './state-file.ts';
 
 /**
  * Whether luxid and wconfd skip Ganeti's master vote, however they are started.
@@ -185,8 +191,19 @@ export async function runWhileMarkedAsMasterStarting<T>(env: Env, start: () => P
 
 const OFFLINE_FILE: PersistentFile = {
   path: OWN_NODE_MARKED_OFFLINE_FILE,
-  rewrite: (serial) => isNumber(serial) && serial,
+  kind: 'known-offline',
+  rewrite: (content) => ({ serial: toSerial(content) }),
 };
+
+function toSerial(content: unknown): number {
+  return hasFields<{ serial: number }>(content, { serial: isNumber }) ? content.serial : Number.NaN;
+}
+
+/** Returns the serial that `markConfigOutdated` has recorded, or NaN if the record cannot be understood. */
+export function readOutdatingSerial({ files }: Pick<Env, 'files'>): number | undefined {
+  const isRecorded = files.read(OWN_NODE_MARKED_OFFLINE_FILE).kind === 'ok';
+  return isRecorded ? toSerial(readPersistentFile({ files }, OFFLINE_FILE)) : undefined;
+}
 
 /**
  * Records that a newer Ganeti configuration exists, with the serial number `serial`. The recorded number is
@@ -195,9 +212,9 @@ const OFFLINE_FILE: PersistentFile = {
  * The record is kept on disk, because this node's configuration is still outdated after a reboot.
  */
 export function markConfigOutdated({ files }: Env, serial: number): void {
-  const isRecorded = Number(readFileOrEmpty({ files }, OWN_NODE_MARKED_OFFLINE_FILE)) >= serial;
+  const isRecorded = (readOutdatingSerial({ files }) ?? 0) >= serial;
   if (!isRecorded) {
-    replacePersistentFile({ files }, OFFLINE_FILE, `${serial}\n`);
+    replacePersistentFile({ files }, OFFLINE_FILE, { serial });
   }
 }
 

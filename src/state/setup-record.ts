@@ -3,7 +3,8 @@
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 import { LAST_APPLIED_SETUP_FILE, SETUP_YAML_FILE } from '../env/paths.ts';
-import { parseAs, parseJson } from '../ganeti/json.ts';
+import { parseAs } from '../ganeti/json.ts';
+import { backUpIfRewriteWouldLoseData, type PersistentFile, readPersistentFile } from './state-file.ts';
 
 /**
  * Matches the paths of the files that setup copies to all nodes. The pattern is strict, because these paths
@@ -41,9 +42,24 @@ export const SETUP_RECORD_SCHEMA = v.object({
 /** What `gnt-ha setup` last applied on a node. */
 export type SetupRecord = v.InferOutput<typeof SETUP_RECORD_SCHEMA>;
 
+const FILE: PersistentFile = {
+  path: LAST_APPLIED_SETUP_FILE,
+  kind: 'setup',
+  rewrite: (content) => parseAs(SETUP_RECORD_SCHEMA, content),
+};
+
 /** Reads this node's setup record, or returns undefined if it is missing or cannot be parsed. */
 export function readSetupRecord({ files }: Pick<Env, 'files'>): SetupRecord | undefined {
-  return parseAs(SETUP_RECORD_SCHEMA, parseJson(files.read(LAST_APPLIED_SETUP_FILE).value));
+  return parseAs(SETUP_RECORD_SCHEMA, readPersistentFile({ files }, FILE));
+}
+
+/**
+ * Reads the setup record before a run of setup replaces it. If the file has fields from a newer version of
+ * ganeti-ha, it is backed up first.
+ */
+export function backUpAndReadSetupRecord({ files }: Pick<Env, 'files'>): SetupRecord | undefined {
+  backUpIfRewriteWouldLoseData({ files }, FILE);
+  return readSetupRecord({ files });
 }
 
 /** Whether the configuration file, given by its hash, exists and differs from the one that setup applied. */

@@ -4,7 +4,14 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { SHUNNED_NODES_FILE } from '../env/paths.ts';
-import { hasFields, isNumber, isText, readStateFile, replacePersistentFile } from './state-file.ts';
+import {
+  hasFields,
+  isNumber,
+  isText,
+  type PersistentFile,
+  readPersistentFile,
+  replacePersistentFile,
+} from './state-file.ts';
 
 /**
  * Whether one node is shunned, which means cut off by the firewall. After `power-on` the entry is kept with
@@ -33,12 +40,25 @@ export function isShunEntry(value: unknown): value is ShunEntry {
   });
 }
 
+const FILE: PersistentFile = {
+  path: SHUNNED_NODES_FILE,
+  kind: 'shunned',
+  rewrite: (content) => ({
+    entries: listEntries(content).map(({ node, addresses, state, serial }) => ({
+      node,
+      addresses,
+      state,
+      serial,
+    })),
+  }),
+};
+
 /**
  * Reads this host's list of the nodes that the firewall cuts off. A missing or damaged file gives an empty
  * list, until the maintenance daemon restores the file from the other nodes' copies.
  */
 export function readShunEntries(env: Pick<Env, 'files'>): readonly ShunEntry[] {
-  return listEntries(readStateFile(env, SHUNNED_NODES_FILE, {}));
+  return listEntries(readPersistentFile(env, FILE));
 }
 
 function listEntries(content: unknown): readonly ShunEntry[] {
@@ -48,20 +68,7 @@ function listEntries(content: unknown): readonly ShunEntry[] {
 
 /** Replaces this host's shun list. */
 export function writeShunEntries(env: Pick<Env, 'files'>, entries: readonly ShunEntry[]): Attempt {
-  const rewrite = (content: unknown): { entries: ShunEntry[] } => ({
-    entries: listEntries(content).map(({ node, addresses, state, serial }) => ({
-      node,
-      addresses,
-      state,
-      serial,
-    })),
-  });
-
-  return replacePersistentFile(
-    env,
-    { path: SHUNNED_NODES_FILE, rewrite },
-    `${JSON.stringify({ entries })}\n`,
-  );
+  return replacePersistentFile(env, FILE, { entries });
 }
 
 /** Whether this host's shun list exists but cannot be read in full. */
@@ -69,7 +76,7 @@ export function isShunListDamaged(env: Pick<Env, 'files'>): boolean {
   if (env.files.read(SHUNNED_NODES_FILE).kind === 'missing') return false;
 
   const areValidEntries = (value: unknown): boolean => Array.isArray(value) && value.every(isShunEntry);
-  return readStateFile(env, SHUNNED_NODES_FILE, { entries: areValidEntries }) === undefined;
+  return !hasFields(readPersistentFile(env, FILE), { entries: areValidEntries });
 }
 
 /**

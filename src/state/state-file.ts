@@ -2,6 +2,7 @@
 
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { Files } from '../env/env.ts';
+import { formatStored, migrateStored, type StoredKind } from '../env/formats.ts';
 import { readFileOrEmpty } from '../env/process.ts';
 import { asRecord, parseJson } from '../ganeti/json.ts';
 
@@ -24,32 +25,45 @@ export function readStateFile<T extends object>(
 }
 
 /**
- * A JSON state file below /var/lib.
+ * A JSON state file that outlives an upgrade.
  *
  * After a downgrade, the file may have content from a newer version. That content is backed up before the
  * file is replaced.
  */
 export interface PersistentFile {
   readonly path: string;
+  readonly kind: StoredKind;
   /** Returns what this version would write after reading `content`. Must not throw for any content. */
   readonly rewrite: (content: unknown) => unknown;
 }
 
 /**
+ * Returns the content of a persistent state file in the current format. The result is undefined if the file
+ * is missing, damaged, or in a newer format.
+ */
+export function readPersistentFile(
+  { files }: { readonly files: Files },
+  { path, kind }: Pick<PersistentFile, 'path' | 'kind'>,
+): unknown {
+  return migrateStored(kind, parseJson(readFileOrEmpty({ files }, path)));
+}
+
+/**
  * Replaces or removes a persistent state file, after backing up any content that this version would drop.
  *
- * @param text The new content, or undefined to remove the file.
+ * @param content The new content, or undefined to remove the file.
  * @returns A failure, with the file unchanged, if a needed backup cannot be written.
  */
 export function replacePersistentFile(
   { files }: { readonly files: Files },
   file: PersistentFile,
-  text: string | undefined,
+  content: object | undefined,
 ): Attempt {
   const backedUp = backUpIfRewriteWouldLoseData({ files }, file);
   if (backedUp.kind === 'failed') return backedUp;
 
-  return text === undefined ? files.remove(file.path) : files.write(file.path, text);
+  if (content === undefined) return files.remove(file.path);
+  return files.write(file.path, `${formatStored(file.kind, content)}\n`);
 }
 
 /**
@@ -62,12 +76,12 @@ export function replacePersistentFile(
  */
 export function backUpIfRewriteWouldLoseData(
   { files }: { readonly files: Files },
-  { path, rewrite }: PersistentFile,
+  { path, kind, rewrite }: PersistentFile,
 ): Attempt {
   const read = files.read(path);
   if (read.kind !== 'ok' || read.value === '') return DONE;
 
-  const content = parseJson(read.value);
+  const content = migrateStored(kind, parseJson(read.value));
   const survivesRewrite = content !== undefined && isPartOf(content, rewrite(content));
   if (survivesRewrite) return DONE;
 

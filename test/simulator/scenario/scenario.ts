@@ -49,6 +49,7 @@ function formatEntry(line: string): string {
   if (typeof entry !== 'object' || entry === null) return line;
 
   const {
+    format: _format,
     at: _at,
     trigger,
     event,

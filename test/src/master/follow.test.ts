@@ -5,8 +5,8 @@ import { describe, it } from 'node:test';
 import { observeClusterForCli } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { MASTER_STARTING_MARKER_FILE, OWN_NODE_MARKED_OFFLINE_FILE } from '../../../src/env/paths.ts';
-import { formatProcessIdentity, readFileOrEmpty } from '../../../src/env/process.ts';
+import { MASTER_STARTING_MARKER_FILE } from '../../../src/env/paths.ts';
+import { formatProcessIdentity } from '../../../src/env/process.ts';
 import { KVM_DIR } from '../../../src/ganeti/qmp.ts';
 import {
   followPacemakersMaster,
@@ -16,7 +16,7 @@ import {
 import type { FollowMasterTrigger } from '../../../src/master/rules/follow.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
 import { Reason } from '../../../src/problems/codes.ts';
-import { markMasterStarted } from '../../../src/state/run-state.ts';
+import { markMasterStarted, readOutdatingSerial } from '../../../src/state/run-state.ts';
 import { contextOf, ssconfOf, withLog, withOutput, withoutDns } from '../cluster/envs.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 
@@ -46,7 +46,7 @@ async function follow(
     return {
       state,
       log: log.join('\n'),
-      offlineSerial: Number(readFileOrEmpty(env, OWN_NODE_MARKED_OFFLINE_FILE)),
+      offlineSerial: readOutdatingSerial(env) ?? 0,
     };
   });
 }

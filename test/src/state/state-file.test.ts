@@ -8,12 +8,11 @@ import * as paths from '../../../src/env/paths.ts';
 import { FaultReportStore } from '../../../src/incidents/report-store.ts';
 import { deleteDrainRecord, writeDrainRecord } from '../../../src/master/queue-drain.ts';
 import { LocalLogbook, removeLogbook } from '../../../src/report/logbook.ts';
-import { backUpAndReadSetupRecord } from '../../../src/setup/observe.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import { describeLogEntry } from '../../../src/state/event-texts.ts';
 import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { clearConfigOutdated, markConfigOutdated } from '../../../src/state/run-state.ts';
-import type { SetupRecord } from '../../../src/state/setup-record.ts';
+import { backUpAndReadSetupRecord, type SetupRecord } from '../../../src/state/setup-record.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
 import { type Disk, makeDisk } from '../../simulator/world/disk.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -76,11 +75,14 @@ const NEVER_REPLACED: readonly string[] = [
 
 /** What a newer version may make of a file. */
 const CHANGES: Readonly<Record<string, (text: string) => string>> = {
-  'a new field': (text) => (text.includes('{') ? text.replace('{', '{"moon":1,') : `{"serial":${text}}`),
-  'a new field in its last entry': (text) =>
-    text.includes('{') ? text.replace(/\{(?=")(?!.*\{")/, '{"moon":1,') : '[1]',
+  'a new field': (text) => text.replace('{', '{"moon":1,'),
+  'a new field in its last entry': (text) => text.replace(/\{(?=")(?!.*\{")/, '{"moon":1,'),
   'a new kind of entry': (text) =>
-    text.replace(/"(?:restarted|evacuate|free|switchover|all)"|^\d+|(?<="timeMs":)\d+/, '"moonrise"'),
+    text.replace(
+      /"(?:restarted|evacuate|free|switchover|all)"|(?<="timeMs":|^\{"format":\d,"serial":)\d+/,
+      '"moonrise"',
+    ),
+  'a higher format number': (text) => JSON.stringify({ ...JSON.parse(text), format: 99 }),
   'another format': () => 'moon: full\n',
 };
 
