@@ -18,6 +18,7 @@ import { createRealEnv, createRealFiles, openForAppend, resolveTestRoot } from '
 import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
 import type { StatusCache } from '../src/health/observe.ts';
 import type { MaintdStatusApiData } from '../src/monitoring/daemon-view.ts';
+import { listAllowedClients } from '../src/monitoring/http-clients.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
 import { Reason } from '../src/problems/codes.ts';
 import { advise } from '../src/problems/remedy.ts';
@@ -67,6 +68,7 @@ async function runInForeground(options: MaintdOptions): Promise<number> {
     const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return;
 
+    http.allow(listAllowedClients(ssconf));
     const place = chooseListenAddress(ssconf.clusterTags, options, { host: view.masterIp, port });
     if (place === undefined) {
       http.stop();

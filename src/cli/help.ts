@@ -6,7 +6,8 @@ import { Reason } from '../problems/codes.ts';
 export const FIRST_STEPS_HELP = `  1. Observe, without acting:
        gnt-ha setup --mode observe --autorepair failover
        gnt-ha status
-     The status page is at http://CLUSTER:1816/ui
+     To read the status page at http://CLUSTER:1816/ui, allow your network:
+       gnt-ha setup --set web.allow+=192.0.2.0/24
   2. Arm: power off failed nodes, and restart their instances elsewhere:
        gnt-ha setup --fence ipmilan --user admin --password-file /root/bmc
        gnt-ha check

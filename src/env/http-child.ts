@@ -1,8 +1,9 @@
 // Runs the daemon's HTTP server as an untrusted child process, and supplies the content that it serves.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { isDeepStrictEqual } from 'node:util';
 import type { Log } from './env.ts';
-import type { HttpAnswer, ListenAddress } from './http-server.ts';
+import type { DaemonMessage, HttpAnswer, ListenAddress } from './http-server.ts';
 
 /**
  * The delay before a failed HTTP server is restarted. A retry can succeed, because the IP address on which
@@ -43,6 +44,7 @@ export class HttpServerProcess {
   readonly #options: HttpChildOptions;
   readonly #busy = new Set<number>();
   #place: ListenAddress | undefined;
+  #allowed: readonly string[] = [];
   #child: ChildProcessWithoutNullStreams | undefined;
   #reported: string | undefined;
 
@@ -59,6 +61,14 @@ export class HttpServerProcess {
     this.#start(place);
   }
 
+  /** Replaces the addresses and networks whose requests the server answers. At first there are none. */
+  allow(allowed: readonly string[]): void {
+    if (isDeepStrictEqual(allowed, this.#allowed)) return;
+
+    this.#allowed = allowed;
+    send(this.#child, { allowed });
+  }
+
   stop(): void {
     this.#place = undefined;
     this.#child?.kill('SIGKILL');
@@ -67,10 +77,9 @@ export class HttpServerProcess {
   #start(place: ListenAddress): void {
     if (place !== this.#place) return;
 
-    const [program = '', ...args] = this.#options.command;
-    const child = spawn(program, [...args, place.host, String(place.port)], {
-      env: { MALLOC_ARENA_MAX: '1' },
-    });
+    // With `--no-new-privs`, a compromised server gains nothing from setuid programs such as sudo.
+    const args = ['--no-new-privs', ...this.#options.command, place.host, String(place.port)];
+    const child = spawn('setpriv', args, { env: { MALLOC_ARENA_MAX: '1' } });
     this.#child = child;
 
     let why = 'its server has ended';
@@ -86,6 +95,7 @@ export class HttpServerProcess {
       child.stderr.destroy();
     });
 
+    send(child, { allowed: this.#allowed });
     child.stdout?.on('data', (asked: Buffer) => {
       child.stdout.pause();
       setTimeout(() => child.stdout.resume(), READ_EVERY_MS);
@@ -106,10 +116,10 @@ export class HttpServerProcess {
     setTimeout(() => this.#start(place), RETRY_MS).unref();
   }
 
-  async #answer({ stdin }: ChildProcessWithoutNullStreams, index: number): Promise<void> {
+  async #answer(child: ChildProcessWithoutNullStreams, index: number): Promise<void> {
     const { answers, log } = this.#options;
     const build = answers[index];
-    const isBacklogged = stdin.writableLength > MAX_UNREAD_BYTES;
+    const isBacklogged = child.stdin.writableLength > MAX_UNREAD_BYTES;
     if (build === undefined || this.#busy.has(index) || isBacklogged) return;
 
     this.#busy.add(index);
@@ -118,7 +128,11 @@ export class HttpServerProcess {
       return { status: 500, type: 'text/plain', body: '' };
     });
 
-    stdin.write(`${JSON.stringify([index, answer])}\n`);
+    send(child, { index, answer });
     setTimeout(() => this.#busy.delete(index), ANSWER_EVERY_MS).unref();
   }
+}
+
+function send(child: ChildProcessWithoutNullStreams | undefined, message: DaemonMessage): void {
+  child?.stdin?.write(`${JSON.stringify(message)}\n`);
 }

@@ -1,9 +1,11 @@
-// The maintenance daemon's HTTP server: a separate process that drops root privileges and limits its load.
+// The maintenance daemon's HTTP server: a separate process that drops root privileges, answers only allowed
+// clients, and limits its load.
 
 import { STATUS_CODES } from 'node:http';
 import { createServer, type Socket } from 'node:net';
 import { setPriority } from 'node:os';
 import { createInterface } from 'node:readline';
+import { createNetworkFilter, normalizePeerAddress } from './ip-addresses.ts';
 
 /** A response that the daemon supplies for one path. */
 export interface HttpAnswer {
@@ -18,6 +20,11 @@ export interface ListenAddress {
   readonly host: string;
   readonly port: number;
 }
+
+/** A line from the daemon to the server: the networks that may ask, or the answer for the index of a path. */
+export type DaemonMessage =
+  | { readonly allowed: readonly string[] }
+  | { readonly index: number; readonly answer: HttpAnswer };
 
 /** The maximum lifetime of a connection. It equals Prometheus's default scrape timeout. */
 const TIMEOUT_MS = 10_000;
@@ -36,21 +43,77 @@ const FRESH_MS = 1_000;
  * Serves GET and HEAD requests for the given paths, without root privileges, until the daemon exits.
  *
  * The content comes from the daemon. The server writes the index of a path to standard output as one byte,
- * and the daemon replies with one line on standard input.
+ * and the daemon replies with one line on standard input. Until the daemon has sent the allowed networks in
+ * the same way, every client is a stranger.
  */
 export function serveHttp(place: ListenAddress, paths: readonly string[]): void {
   setPriority(19);
-  const answerFor = connectToDaemon(paths);
-  const admit = createRateLimiter();
-  const open = new Set<Socket>();
+  const { isAllowed, answerFor } = connectToDaemon(paths);
+
+  // Strangers have limits of their own, so that they cannot use up the connections of allowed clients.
+  const admitClient = createConnectionLimiter();
+  const admitStranger = createConnectionLimiter();
 
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {});
-    const isAdmitted = admit(socket.remoteAddress ?? '');
+    const address = normalizePeerAddress(socket.remoteAddress ?? '');
+    const admit = isAllowed(address) ? admitClient : admitStranger;
+    const isAdmitted = admit(socket, address);
     if (!isAdmitted) {
       socket.destroy();
       return;
     }
+
+    readRequestLine(socket, async (line) => {
+      const answer = isAllowed(address) ? await answerRequest(line, answerFor) : refuseStranger(address);
+
+      socket.write(answer.head);
+      if (!line.startsWith('HEAD ')) socket.write(answer.body);
+      socket.destroySoon();
+    });
+  });
+
+  server.on('error', ({ message }) => {
+    process.stderr.write(message);
+    process.exit(1);
+  });
+  server.listen(place, giveUpRoot);
+}
+
+/** The server's user and group, which the package creates (packaging/deb/sysusers.conf). */
+const OWN_USER = 'ganeti-ha-http';
+
+/** The kernel's overflow ID: `nobody` on Debian and on RHEL. */
+const NOBODY = 65_534;
+
+/**
+ * Switches to the server's own user, or to `nobody` on a host without the package. It must run after
+ * `listen`, so that ports below 1024 work, and before the first connection.
+ */
+function giveUpRoot(): void {
+  if (process.getuid?.() !== 0) return;
+
+  process.setgroups?.([]);
+  try {
+    process.setgid?.(OWN_USER);
+    process.setuid?.(OWN_USER);
+  } catch {
+    process.setgid?.(NOBODY);
+    process.setuid?.(NOBODY);
+  }
+}
+
+/**
+ * Returns a function that says whether a new connection is admitted. It closes an admitted connection after
+ * `TIMEOUT_MS`, or when `MAX_CONNECTIONS` newer ones are open.
+ */
+function createConnectionLimiter(): (socket: Socket, address: string) => boolean {
+  const countConnection = createRateLimiter();
+  const open = new Set<Socket>();
+
+  return (socket, address) => {
+    const isWithinRate = countConnection(address);
+    if (!isWithinRate) return false;
 
     // At the limit, close the oldest connection, so that idle clients cannot lock everybody else out.
     const [oldest] = open;
@@ -65,31 +128,9 @@ export function serveHttp(place: ListenAddress, paths: readonly string[]): void 
       clearTimeout(timer);
       open.delete(socket);
     });
-
-    readRequestLine(socket, (line) => void respond(socket, line, answerFor));
-  });
-
-  server.on('error', ({ message }) => {
-    process.stderr.write(message);
-    process.exit(1);
-  });
-  server.listen(place, giveUpRoot);
+    return true;
+  };
 }
-
-/**
- * Switches to the user `nobody`. It must run after `listen`, so that ports below 1024 work, and before the
- * first connection.
- */
-function giveUpRoot(): void {
-  if (process.getuid?.() !== 0) return;
-
-  process.setgroups?.([]);
-  process.setgid?.(NOBODY);
-  process.setuid?.(NOBODY);
-}
-
-/** The kernel's overflow ID: `nobody` on Debian and on RHEL. */
-const NOBODY = 65_534;
 
 /** Returns a function that counts a new connection, and says whether it is within `PER_SECOND`. */
 function createRateLimiter(): (address: string) => boolean {
@@ -155,21 +196,23 @@ function encodeText(status: number, text: string): Encoded {
   return encode({ status, type: 'text/plain; charset=utf-8', body: `${text}\n` });
 }
 
+/** Returns the only answer that a stranger gets. It depends on nothing but the stranger's own address. */
+function refuseStranger(address: string): Encoded {
+  const command = `gnt-ha setup --set web.allow+=${address}`;
+  return encodeText(403, `This address is not allowed. To allow it, run on the Ganeti master:\n${command}`);
+}
+
 type AnswerFor = (path: string) => Encoded | Promise<Encoded>;
 
-async function respond(socket: Socket, line: string, answerFor: AnswerFor): Promise<void> {
+function answerRequest(line: string, answerFor: AnswerFor): Encoded | Promise<Encoded> {
   // Keep the parts of this pattern from overlapping, or backtracking over a long line would take quadratic
   // time.
   const [, method, path = ''] = /^(\S+) ([^\s?]*)(?:\?\S*)? HTTP\/1\.[01]\r?$/.exec(line) ?? [];
-  const refusal =
-    method === undefined
-      ? encodeText(400, 'The request is not valid HTTP, or it is too long.')
-      : encodeText(405, 'Only GET and HEAD are answered. Nothing was changed.');
-  const { head, body } = method === 'GET' || method === 'HEAD' ? await answerFor(path) : refusal;
+  if (method === undefined) return encodeText(400, 'The request is not valid HTTP, or it is too long.');
 
-  socket.write(head);
-  if (method !== 'HEAD') socket.write(body);
-  socket.destroySoon();
+  return method === 'GET' || method === 'HEAD'
+    ? answerFor(path)
+    : encodeText(405, 'Only GET and HEAD are answered. Nothing was changed.');
 }
 
 /**
@@ -178,20 +221,31 @@ async function respond(socket: Socket, line: string, answerFor: AnswerFor): Prom
  */
 const DAEMON_TIMEOUT_MS = 8_000;
 
-/** Returns a function that fetches the answer for a path from the daemon, and caches it for `FRESH_MS`. */
-function connectToDaemon(paths: readonly string[]): AnswerFor {
+interface DaemonConnection {
+  /** Whether the address is in one of the networks that the daemon has sent last. */
+  readonly isAllowed: (address: string) => boolean;
+  /** Fetches the answer for a path from the daemon, and caches it for `FRESH_MS`. */
+  readonly answerFor: AnswerFor;
+}
+
+function connectToDaemon(paths: readonly string[]): DaemonConnection {
   const notFound = encodeText(404, `Not found. There are: ${paths.join(' ')}`);
   const stuck = encodeText(503, 'ganeti-maintd does not answer. Run on the master: gnt-ha status');
   const current = new Map<number, PromiseWithResolvers<Encoded>>();
+  let isAllowed = createNetworkFilter([]);
 
   createInterface({ input: process.stdin })
     .on('line', (line) => {
-      const [index, answer] = JSON.parse(line) as [number, HttpAnswer];
-      current.get(index)?.resolve(encode(answer));
+      const message = JSON.parse(line) as DaemonMessage;
+      if ('allowed' in message) {
+        isAllowed = createNetworkFilter(message.allowed);
+      } else {
+        current.get(message.index)?.resolve(encode(message.answer));
+      }
     })
     .on('close', () => process.exit(0));
 
-  return (path) => {
+  const answerFor: AnswerFor = (path) => {
     const index = paths.indexOf(path);
     if (index < 0) return notFound;
 
@@ -209,4 +263,6 @@ function connectToDaemon(paths: readonly string[]): AnswerFor {
     process.stdout.write(Buffer.of(index));
     return asked.promise;
   };
+
+  return { isAllowed: (address) => isAllowed(address), answerFor };
 }

@@ -17,7 +17,7 @@ const VERSIONS = [1];
 export interface HttpEndpointData extends MaintdStatusApiData {
   /** The status of the cluster, which is observed only for `/metrics` and `/ui`. */
   readonly seen?: ClusterStatusWithFailures | undefined;
-  /** Whether the administrator allows everybody to read the reports of diagnose scripts. */
+  /** Whether the administrator allows clients to read the reports of diagnose scripts. */
   readonly showsReports?: boolean;
 }
 

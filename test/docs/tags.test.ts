@@ -18,6 +18,7 @@ import { readText } from './project.ts';
 const VALUES: Readonly<Record<string, string>> = {
   max: '1/3',
   storage: 'blockdev:shared',
+  allow: '192.0.2.0/24',
   address: '127.0.0.1',
   accept: 'dns',
 };

@@ -21,10 +21,10 @@ function listLeaves({ properties, items }: SchemaNode, path: readonly string[] =
 
 const LEAVES = listLeaves(JSON.parse(jsonSchema()));
 
-it('the JSON Schema has each key that setup accepts, and there are at most 45', () => {
+it('the JSON Schema has each key that setup accepts, and there are at most 46', () => {
   const accepted = new Set([...VALIDATION_RULE_BY_CONFIG_KEY.keys()].map((key) => key.replace('.1.', '.0.')));
   assert.deepEqual(new Set(LEAVES), accepted);
-  assert.ok(LEAVES.length <= 45, `${LEAVES.length} keys`);
+  assert.ok(LEAVES.length <= 46, `${LEAVES.length} keys`);
 });
 
 it('the example file sets nothing as it is', () => {

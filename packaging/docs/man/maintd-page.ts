@@ -45,7 +45,9 @@ export function maintdPage({ version, date }: Edition): string {
     entry('--version', ['Prints the version of ganeti-ha.']),
     entry('--help', ['Prints the options.']),
     heading('HTTP'),
-    paragraph('The daemon answers GET and HEAD requests, without a login and without TLS.'),
+    paragraph(
+      'The daemon answers GET and HEAD requests, without a login and without TLS. It answers only the nodes of the cluster and the networks in the setting web.allow.',
+    ),
     ...Object.entries(HTTP_ROUTES).map(([path, [type, content]]) =>
       entry(path, [`${withoutMarkup(content)} The content type is ${type}.`]),
     ),

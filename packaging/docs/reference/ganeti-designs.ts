@@ -121,7 +121,7 @@ const MAINTD_MANUAL: readonly DesignRow[] = [
   ],
   [
     'The daemon listens on port 1816 of all addresses, and `/1/status` shows complete reports.',
-    'By default, the [HTTP interface](http.md) listens only on the master IP, and shows only the `status` of a report.',
+    'By default, the [HTTP interface](http.md) listens only on the master IP, answers only the nodes, and shows only the `status` of a report.',
     'The interface has no login, and a report may contain secrets.',
   ],
   [

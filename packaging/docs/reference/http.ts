@@ -37,6 +37,8 @@ export const INCIDENT_FIELDS = {
 
 const ERRORS = {
   '400': 'The request is not valid HTTP, or its headers are too long.',
+  '403':
+    "The client's address is not allowed. The response is the same for every request, and contains only the command that allows the address.",
   '404': 'The path is unknown. The response lists the valid paths.',
   '405': 'The method is neither GET nor HEAD.',
   '500': 'The daemon failed while it built the response. Its log has the error.',
@@ -48,7 +50,12 @@ export function httpPage(): string {
     '# HTTP interface of the maintenance daemon',
     '`ganeti-maintd` runs on the Ganeti master, and listens on TCP port 1816 of the master IP. You can therefore reach it under the name of your cluster, also after a master failover:',
     codeBlock('sh', 'curl http://CLUSTER:1816/1/status'),
-    'The interface is read-only, and has **neither a login nor TLS**. Restrict it with a [firewall](../how-to/install.md#firewall-ports), or move or close it with the [settings](settings.md#web) `web.address` and `web.port`. The options `-b` and `-p` override these settings; see `man ganeti-maintd`.',
+    'The interface is read-only, and has neither a login nor TLS. Move or close it with the [settings](settings.md#web) `web.address` and `web.port`. The options `-b` and `-p` override these two settings; see `man ganeti-maintd`.',
+    '## Allowed clients',
+    'The server answers the primary and secondary addresses of the nodes, the master IP, loopback addresses, and the IPv4 and IPv6 addresses and networks in `web.allow`:',
+    codeBlock('sh', 'gnt-ha setup --set web.allow+=192.0.2.0/24,2001:db8::7'),
+    'A change takes effect within seconds. `0.0.0.0/0` allows every IPv4 client, and `::/0` allows everybody. If you do not use setup, add a cluster tag such as `ocf:web:allow:192.0.2.0/24`. While any tag that begins with `ocf:web:` is invalid, the port stays closed.',
+    'Only the source address of the connection counts. Headers such as `X-Forwarded-For` are ignored, so behind a proxy or NAT, allow the address that the server sees.',
     '## Paths',
     definitions(['path', 'content type', 'content'], HTTP_ROUTES),
     "The JSON paths follow [Ganeti's design](ganeti-interfaces.md#ganetis-design-documents), and show the result of the daemon's last check of the instances. An empty `/1/status` does not mean that the cluster is healthy, because a dead node reports no incident. Monitor the [metrics](metrics.md) instead.",
@@ -57,6 +64,6 @@ export function httpPage(): string {
     definitions(['field', 'meaning'], INCIDENT_FIELDS),
     '## Errors',
     definitions(['status', 'meaning'], ERRORS),
-    'The server answers one request per connection. If connections arrive too fast, it closes the excess without a response.',
+    'The server answers one request per connection. If connections arrive too fast, it closes the excess without a response. Clients that are not allowed have separate limits, so they cannot use up the connections of the others.',
   );
 }

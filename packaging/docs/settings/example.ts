@@ -24,6 +24,7 @@ const EXAMPLES: Readonly<Record<string, string | number | boolean>> = {
   'nodes.max-offline': '1/3',
   'agents.non-candidate': 'stopped',
   'balance.load': 'mond',
+  'web.allow': '[192.0.2.0/24]',
   'web.address': '127.0.0.1',
   'web.port': 1816,
   accept: '[single-link]',

@@ -1,5 +1,6 @@
 // Generates the JSON Schema with which an editor completes and checks the configuration file.
 
+import { isValidValue } from '../../../src/cluster/rules/setting-tags.ts';
 import { type ConfigKeyRule, MAX_FENCE_DEVICES } from '../../../src/setup/rules/config-schema.ts';
 import { ABOUT_DEVICES, describeDefault, KEY_TREE, type KeyNode } from './tree.ts';
 
@@ -40,7 +41,7 @@ function describeValue(rule: ConfigKeyRule): object {
     case 'number':
       return { type: rule.isDecimal ? 'number' : 'integer', minimum: rule.min, maximum: rule.max };
     default: {
-      const others = [1, true].filter((sample) => rule.pattern.test(String(sample)));
+      const others = [1, true].filter((sample) => isValidValue(rule, String(sample)));
       return { type: ['string', ...others.map((sample) => typeof sample)], pattern: rule.pattern.source };
     }
   }

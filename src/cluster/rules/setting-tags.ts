@@ -117,7 +117,7 @@ export function isValidValue(row: SettingValueSchema, text: string): boolean {
       return form.test(text) && Number(text) >= row.min && Number(text) <= row.max;
     }
     default:
-      return row.pattern.test(text) && (readFraction(text) ?? 0) <= 1;
+      return row.pattern.test(text) && row.isValid?.(text) !== false && (readFraction(text) ?? 0) <= 1;
   }
 }
 

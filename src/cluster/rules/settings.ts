@@ -1,6 +1,7 @@
-// The table of all cluster-wide settings that are stored as cluster tags. This module imports only constants,
+// The table of all cluster-wide settings that are stored as cluster tags. This module imports very little,
 // because every OCF monitor loads it and must start quickly.
 
+import { isIpAddress, isIpAddressOrNetwork } from '../../env/ip-addresses.ts';
 import { HAREP_TAG_PREFIX, REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
 
 /**
@@ -32,7 +33,9 @@ export type SettingValueSchema = {
       readonly type: 'text' | 'list';
       readonly default?: undefined;
       readonly pattern: RegExp;
-      /** A description of `pattern` that follows "must be" in error messages. */
+      /** A further test of a text that matches `pattern`. */
+      readonly isValid?: (text: string) => boolean;
+      /** A description of the valid texts that follows "must be" in error messages. */
       readonly expected: string;
     }
 );
@@ -53,7 +56,15 @@ function range(min: number, max: number, safer: 'smaller' | 'larger'): NumberSet
 }
 
 /** The warnings of `gnt-ha check` that a site can accept. */
-const ACCEPTABLE = ['bmc-only', 'dns', 'harep', 'no-fencing-wait', 'no-notifications', 'single-link'];
+const ACCEPTABLE = [
+  'bmc-only',
+  'dns',
+  'harep',
+  'no-encryption',
+  'no-fencing-wait',
+  'no-notifications',
+  'single-link',
+];
 
 /** All settings, by their key in the configuration file. A dot separates a group from its key. */
 export const SETTINGS = {
@@ -231,13 +242,23 @@ export const SETTINGS = {
     unset: 'only memory, disks and virtual CPUs count',
     description: 'Also compare the CPU load that `ganeti-mond` measures. Use mond-xen with Xen.',
   },
+  'web.allow': {
+    tag: 'ocf:web:allow:',
+    type: 'list',
+    pattern: /^[\da-fA-F:./]+$/,
+    isValid: isIpAddressOrNetwork,
+    expected: 'an IP address or a network such as 192.0.2.0/24',
+    unset: 'none',
+    description: 'Who may read the status page and the metrics, besides the nodes. There is no login.',
+  },
   'web.address': {
     tag: 'ocf:web:address:',
     type: 'text',
-    pattern: /^(?:(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?=\d)|$)){4}|[\da-fA-F]*:[\da-fA-F:.]+)$/,
+    pattern: /^[\da-fA-F:.]+$/,
+    isValid: isIpAddress,
     expected: 'an IP address',
     unset: 'the master IP',
-    description: 'The address of the status page and the metrics. They need no login.',
+    description: 'The address of the status page and the metrics.',
   },
   'web.port': {
     tag: 'ocf:web:port:',

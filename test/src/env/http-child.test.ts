@@ -5,10 +5,12 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
 import { after, before, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HttpServerProcess } from '../../../src/env/http-child.ts';
 import { HTTP_PATHS } from '../../../src/monitoring/http-paths.ts';
+import { until } from '../../programs/wait-until.ts';
 
 const logged: string[] = [];
 const asked: string[] = [];
@@ -25,9 +27,9 @@ const child = new HttpServerProcess({
 });
 
 /** Returns everything that the server sends until it closes the connection. Empty if it refuses it. */
-async function send(text: string, host = '127.0.0.1'): Promise<string> {
+async function send(text: string, host = '127.0.0.1', localAddress = '127.0.0.1'): Promise<string> {
   const chunks: Buffer[] = [];
-  const socket = connect(port, host)
+  const socket = connect({ port, host, localAddress })
     .on('error', () => {})
     .on('data', (chunk: Buffer) => chunks.push(chunk));
   socket.write(text);
@@ -52,14 +54,73 @@ before(async () => {
 
 after(() => child.stop());
 
-it('the process that faces the network does not run as root', () => {
+const STRANGER = '127.0.1.1';
+
+/** Waits until a request from an address is answered with this status. */
+async function waitForStatus(status: number, from: string): Promise<void> {
+  const hasStatus = async () =>
+    (await send(request('/'), '127.0.0.1', from)).startsWith(`HTTP/1.1 ${status} `);
+  await until(hasStatus, `the status ${status} for ${from}`);
+}
+
+it('nobody gets an answer before the first list of clients', async () => {
+  assert.match(await send(request('/ui')), /^HTTP\/1.1 403 /);
+  assert.deepEqual(asked, []);
+
+  child.allow(['127.0.0.0/24']);
+  await waitForStatus(200, '127.0.0.1');
+});
+
+it('a stranger gets only the command that allows it, whatever it sends, and the daemon is not asked', async () => {
+  asked.length = 0;
+  const requests = [
+    ...[...HTTP_PATHS, '/unknown'].map((path) => request(path)),
+    request('/', 'POST'),
+    'GET /ui HTTP/1.1\r\nHost: localhost\r\nX-Forwarded-For: 127.0.0.1\r\nForwarded: for=127.0.0.1\r\n\r\n',
+    '\0\r\n\r\n',
+  ];
+  const answers = new Set(await Promise.all(requests.map((text) => send(text, '127.0.0.1', STRANGER))));
+
+  assert.equal(answers.size, 1);
+  assert.match([...answers].join(), /^HTTP\/1.1 403 .*\ngnt-ha setup --set web\.allow\+=127\.0\.1\.1\n$/s);
+  assert.deepEqual(asked, []);
+});
+
+it('a new list takes effect in the running server', async () => {
+  child.allow(['127.0.0.0/24', STRANGER]);
+  await waitForStatus(200, STRANGER);
+  child.allow(['127.0.0.0/24']);
+  await waitForStatus(403, STRANGER);
+  assert.deepEqual(logged, []);
+});
+
+it('strangers neither displace the connection of an allowed client nor use up its rate', async () => {
+  const waiting = connect(port, '127.0.0.1');
+  await once(waiting, 'connect');
+
+  const strangers = Array.from({ length: 400 }, (_, index) =>
+    connect({ port, host: '127.0.0.1', localAddress: `127.0.2.${1 + (index % 20)}` }).on('error', () => {}),
+  );
+  try {
+    await Promise.all(strangers.map((socket) => once(socket, 'connect')));
+    assert.match(await send(request('/1')), /^HTTP\/1.1 200 /);
+    waiting.write(request('/1'));
+    assert.match(await readText(waiting), /^HTTP\/1.1 200 /);
+  } finally {
+    for (const socket of strangers) socket.destroy();
+  }
+});
+
+it('the process that faces the network does not run as root, and cannot gain privileges', () => {
   const children = readdirSync('/proc/self/task').flatMap((task) =>
     readFileSync(`/proc/self/task/${task}/children`, 'utf8')
       .split(' ')
       .filter((pid) => pid !== ''),
   );
   assert.equal(children.length, 1);
-  assert.doesNotMatch(readFileSync(`/proc/${children[0]}/status`, 'utf8'), /^(?:Uid|Gid|Groups):.*\b0\b/m);
+  const status = readFileSync(`/proc/${children[0]}/status`, 'utf8');
+  assert.doesNotMatch(status, /^(?:Uid|Gid|Groups):.*\b0\b/m);
+  assert.match(status, /^NoNewPrivs:\s1$/m);
 });
 
 it('a query string changes nothing, and HEAD gets no body', async () => {
@@ -91,7 +152,8 @@ it('pipelined requests get one answer each connection, and the daemon builds it 
   assert.ok(asked.filter((path) => path === '/metrics').length <= 1 + (performance.now() - beganMs) / 1_000);
 });
 
-it('it follows a new address, and leaves the old one', async () => {
+it('it follows a new address, with the same list, and leaves the old one', async () => {
   await listenAt('127.0.0.2');
+  assert.match(await send(request('/'), '127.0.0.2'), /^HTTP\/1.1 200 /);
   assert.equal(await send(request('/')), '');
 });

@@ -131,6 +131,7 @@ it('a node that was shut down is not fenced after the default time if its timeou
 const EXAMPLES: Partial<Record<SettingKey, readonly SettingValue[]>> = {
   'nodes.max-offline': ['0', '1/3'],
   'repairs.storage': [['lvm:local', 'nas:shared']],
+  'web.allow': [['0.0.0.0/0', '192.0.2.7', '2001:db8::/32', '::ffff:192.0.2.0/120']],
   'web.address': ['0.0.0.0', 'fd00::1'],
   accept: [['bmc-only', 'dns']],
 };
