@@ -1,4 +1,4 @@
-// Reads from corosync.conf the members, and the settings that decide which partition has quorum.
+// Reads from corosync.conf the members, the settings that decide which partition has quorum, and the encryption.
 
 import type { Result, UnknownResult } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -25,8 +25,9 @@ export function isWrittenBySetup(conf: string | undefined): boolean {
   return conf?.includes(WRITTEN_BY_SETUP_HEADER) === true;
 }
 
-/** The settings that decide which partition has quorum. */
+/** The settings that decide which partition has quorum, and how the messages are protected. */
 export interface CorosyncConf {
+  readonly security: 'none' | 'authenticated' | 'encrypted';
   readonly twoNode: boolean;
   readonly nodes: number;
   /**
@@ -54,7 +55,7 @@ export function hasTwoNode(env: Pick<Env, 'files'>): boolean {
 }
 
 /**
- * Reads the quorum settings from corosync.conf. The running Corosync may use older ones, if the file was
+ * Reads the settings from corosync.conf. The running Corosync may use older ones, if the file was
  * changed without a reload.
  */
 export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfReadResult {
@@ -64,7 +65,8 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfRea
     return { kind: 'unknown', message: `${COROSYNC_CONF_FILE} ${message}` };
   }
 
-  const settings = listSettings(parseConf(file.value));
+  const conf = parseConf(file.value);
+  const settings = listSettings(conf);
   const twoNode = settings.find(([path]) => path === 'quorum.two_node')?.[1];
   const nodes = settings.filter(([path]) => path === 'nodelist.node').length;
 
@@ -77,7 +79,24 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfRea
     if (path === WAIT_FOR_ALL && value === '0') others.push(path);
   }
 
-  return { kind: 'ok', value: { twoNode: Number(twoNode) === 1, nodes, others } };
+  return {
+    kind: 'ok',
+    value: { security: readSecurity(conf), twoNode: Number(twoNode) === 1, nodes, others },
+  };
+}
+
+/**
+ * Returns how Corosync protects its messages. The default is not at all, and `crypto_hash` and `crypto_cipher`
+ * override `secauth` (corosync.conf(5)).
+ */
+function readSecurity(conf: readonly ConfItem[]): CorosyncConf['security'] {
+  const isOn = (name: string): boolean => {
+    const value = readConfValue(conf, `totem.${name}`);
+    return value === undefined ? readConfValue(conf, 'totem.secauth') === 'on' : value !== 'none';
+  };
+
+  if (!isOn('crypto_hash')) return 'none';
+  return isOn('crypto_cipher') ? 'encrypted' : 'authenticated';
 }
 
 /** A section `node` of corosync.conf. */

@@ -93,8 +93,9 @@ function corosyncConf(hosts: readonly string[]): string {
   version: 2
   cluster_name: lab
   transport: knet
-  crypto_cipher: none
-  crypto_hash: none
+  crypto_cipher: aes256
+  crypto_hash: sha256
+  key: ${'lab-'.repeat(64)}
 }
 logging {
   to_stderr: no

@@ -83,6 +83,10 @@ const CHECKS = {
     'Corosync has two working links to each member, on the addresses that Ganeti uses.',
     'Repair or add a link, run `gnt-ha setup`, or accept `single-link`.',
   ],
+  encryption: [
+    'Corosync authenticates and encrypts its messages, according to `corosync.conf`.',
+    '[Enable both](../explanation/security.md#corosync-needs-authentication-and-encryption), or accept `no-encryption`.',
+  ],
   names: ['Each Ganeti node matches exactly one Pacemaker node.', 'Set the node attribute `ganeti-name`.'],
   master: [
     'Ganeti and Pacemaker agree on the master.',

@@ -21,7 +21,15 @@ import {
   reportPacemakerUnavailable,
 } from './check-function.ts';
 import type { CheckFacts } from './facts.ts';
-import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
+import {
+  critical,
+  type Finding,
+  mergeWorstFindings,
+  ok,
+  unknown,
+  warning,
+  warningUnlessAccepted,
+} from './finding.ts';
 import { assessCorosyncLinks } from './links.ts';
 
 /** The checks of whether Pacemaker is configured as documented, and would keep quorum. */
@@ -35,6 +43,7 @@ export const PACEMAKER_CHECKS: Readonly<Record<string, CheckFunction>> = {
   'two-nodes': assessTwoNodes,
   detection: assessDetection,
   links: assessCorosyncLinks,
+  encryption: assessEncryption,
   names: assessNames,
   master: assessMaster,
   pause: assessPause,
@@ -201,10 +210,10 @@ function assessQuorum(facts: CheckFacts): Finding {
     : ok(`there is quorum, also after the loss of ${formatCount(mayFail, 'more node')}`);
 }
 
+const RUN_AS_ROOT_ADVICE = advise('Run gnt-ha as root on a cluster node');
+
 function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
-  if (corosync.kind === 'unknown') {
-    return unknown(corosync.message, advise('Run gnt-ha as root on a cluster node'));
-  }
+  if (corosync.kind === 'unknown') return unknown(corosync.message, RUN_AS_ROOT_ADVICE);
 
   const { nodes, twoNode, others } = corosync.value;
   const edit = (setting: string): Remedy =>
@@ -236,6 +245,21 @@ function assessDetection({ detection }: CheckFacts): Finding {
   return detection.kind === 'unknown'
     ? unknown(detection.message, INSPECT_COROSYNC_ADVICE)
     : ok(`Corosync notices a dead member after ${(detection.value.detectionMs / 1000).toFixed(1)} s`);
+}
+
+function assessEncryption(facts: CheckFacts): Finding {
+  const { corosync } = facts;
+  if (corosync.kind === 'unknown') return unknown(corosync.message, RUN_AS_ROOT_ADVICE);
+
+  const { security } = corosync.value;
+  if (security === 'encrypted') return ok('corosync.conf enables authentication and encryption');
+
+  const text =
+    security === 'none'
+      ? "Corosync uses neither authentication nor encryption, so anybody who can send from a member's address can become root on all nodes"
+      : "Corosync uses no encryption, so anybody who sees its traffic can read Pacemaker's configuration";
+  const remedy = advise(`Set crypto_hash and crypto_cipher: see ${DOCS_DIR}/explanation/security.md`);
+  return warningUnlessAccepted(facts, 'no-encryption', text, remedy);
 }
 
 function assessNames(facts: CheckFacts): Finding {

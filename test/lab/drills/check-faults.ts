@@ -215,6 +215,12 @@ export const FAULTS: readonly Fault[] = [
     undo: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
   },
   {
+    id: 'encryption',
+    status: 'warning',
+    inject: 'sed -i.good /crypto_/d /etc/corosync/corosync.conf',
+    undo: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
+  },
+  {
     id: 'names',
     status: 'critical',
     inject: 'crm_attribute --node h3 --name ganeti-name --update h2.lab.test',

@@ -40,6 +40,8 @@ function buildCorosyncConf(
   const flag = (name: string, isOn: boolean): readonly string[] => (isOn ? [`  ${name}: 1`] : []);
   return [
     'totem {',
+    '  crypto_cipher: aes256',
+    '  crypto_hash: sha256',
     `  token: ${tokenMs}`,
     '  token_coefficient: 0',
     '}',

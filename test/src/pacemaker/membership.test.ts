@@ -140,10 +140,25 @@ describe('the configuration of corosync', () => {
     assert.equal(read('', '  device {\n    two_node: 0\n  }\n  two_node:1', 2).twoNode, true);
   });
 
+  for (const [totem, security] of [
+    ['', 'none'],
+    ['crypto_cipher: none\ncrypto_hash: none', 'none'],
+    ['# crypto_hash: sha256\nsecauth: off', 'none'],
+    ['crypto_hash: sha256', 'authenticated'],
+    ['crypto_cipher: aes256\ncrypto_hash: sha256', 'encrypted'],
+    ['secauth: on', 'encrypted'],
+    ['crypto_cipher: none\nsecauth: on', 'authenticated'],
+    ['secauth: on\ncrypto_cipher: none\ncrypto_hash: none', 'none'],
+  ] as const) {
+    it(`has the security "${security}" with ${JSON.stringify(totem)}`, () => {
+      assert.equal(read(totem, '').security, security);
+    });
+  }
+
   it('has two_node and the names of other settings that affect quorum', () => {
     assert.equal(read('', '  two_node: 1', 2).twoNode, true);
     const off = read('', '  two_node: 0\n  last_man_standing: 0');
-    assert.deepEqual(off, { twoNode: false, nodes: 3, others: [] });
+    assert.deepEqual(off, { security: 'none', twoNode: false, nodes: 3, others: [] });
     const device = '  device {\n    votes: 1\n    net {\n      host: q1\n    }\n  }\n  last_man_standing: 1';
     assert.deepEqual(read('  consensus: 6000', device).others, ['quorum.device', 'quorum.last_man_standing']);
     assert.deepEqual(read('', '  two_node: 1\n  wait_for_all: 1', 2).others, []);

@@ -228,7 +228,7 @@ const HEALTHY: CheckFacts = {
   problems: [],
   placement: PLACEMENT,
   roleHolders: ['a'],
-  corosync: { kind: 'ok', value: { twoNode: false, nodes: 3, others: [] } },
+  corosync: { kind: 'ok', value: { security: 'encrypted', twoNode: false, nodes: 3, others: [] } },
   corosyncNodes: [],
   votes: { kind: 'ok', value: VOTES },
   detection: linksToB(true, true),
@@ -265,7 +265,11 @@ function fenced(status: 'success' | 'failed', completedMs: number): State['fence
 }
 
 const corosync = (nodes: number, twoNode: boolean, others: readonly string[] = []): Changes => ({
-  corosync: { kind: 'ok', value: { twoNode, nodes, others } },
+  corosync: { kind: 'ok', value: { security: 'encrypted', twoNode, nodes, others } },
+});
+
+const corosyncWith = (security: 'none' | 'authenticated'): Changes => ({
+  corosync: { kind: 'ok', value: { security, twoNode: false, nodes: 3, others: [] } },
 });
 
 const setup = (changes: Partial<typeof SETUP>): Changes => ({ setup: { ...SETUP, ...changes } });
@@ -660,6 +664,8 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['one of two links down', { detection: linksToB(true, false) }, 'warning', 'links'],
   ['timeouts of Corosync that are not known', { detection: NO_REPLY }, 'unknown', 'detection links'],
   ['votes that are not known', { votes: NO_REPLY }, 'unknown', 'quorum'],
+  ['a Corosync without authentication', corosyncWith('none'), 'warning', 'encryption'],
+  ['a Corosync without encryption', corosyncWith('authenticated'), 'warning', 'encryption'],
   ['two nodes that do not wait for all', corosync(2, true, ['quorum.wait_for_all']), 'warning', 'two-nodes'],
   ['another master in Pacemaker', { ...reporting('GNH109'), roleHolders: ['b'] }, 'critical', 'master'],
   ['maintenance mode', pacemaker({ maintenanceMode: true }), 'critical', 'successor pause'],
