@@ -55,10 +55,6 @@ export const OTHER_UNITS = ['ganeti-maintd.service', 'ganeti-shun-failed.service
 
 /** Units of other packages, and the file below packaging/drop-ins that adds to each. */
 export const DROP_INS = [
-  ['corosync.service', 'shunning.conf'],
-  ['ganeti.service', 'shunning.conf'],
-  ['ganeti-noded.service', 'shunning.conf'],
-  ['pacemaker_remote.service', 'shunning.conf'],
   ['pacemaker.service', 'quorum.conf'],
   ['pacemaker.service', 'drbd.conf'],
   ['pacemaker_remote.service', 'drbd.conf'],
@@ -159,9 +155,11 @@ export function stageContents(
     [DAEMON_UTIL_HOOK_PATH, source('../../agents/hooks/daemon-util-hook')],
     [SETUP_EXAMPLE_FILE, exampleFile()],
     [SCHEMA_FILE, jsonSchema()],
+    ['etc/apt/apt.conf.d/52ganeti-ha', source('unattended-upgrades.conf')],
     ['etc/cron.d/ganeti-ha-notify', source('cron')],
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],
     ['etc/needrestart/conf.d/ganeti-ha.conf', source('needrestart.conf')],
+    ['usr/lib/sysusers.d/ganeti-ha.conf', source('sysusers.conf')],
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],
     ...[...ENABLED_UNITS, ...OTHER_UNITS].map((unit) => [`${UNITS}/${unit}`, source(unit)] as const),
     ...DROP_INS.map(

@@ -35,6 +35,8 @@ const DEPENDS: readonly string[] = [
   'resource-agents',
   // For pkill.
   'procps',
+  // For the user of the status page. Its setpriv comes from util-linux, which is essential.
+  'systemd | systemd-standalone-sysusers | systemd-sysusers',
   // For the storage probe. Its module for Ceph comes with ceph-common.
   'python3',
   // Without it, Ganeti waits for connections to a fenced node to time out, which delays each failover.

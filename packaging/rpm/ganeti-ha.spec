@@ -21,6 +21,8 @@ Requires: logrotate
 Requires: procps-ng
 Requires: crontabs
 Requires: nftables
+Requires: /usr/bin/setpriv
+Requires(post): /usr/bin/systemd-sysusers
 Recommends: curl, fence-agents-all, ganeti
 Suggests: pcs
 Provides: bundled(nodejs) = @NODE@
@@ -42,7 +44,7 @@ mkdir -p %{buildroot}
 cp -a %{_topdir}/stage/. %{buildroot}
 cd %{buildroot}
 chmod -R u=rwX,go=rX .
-rm -r usr/share/lintian etc/needrestart
+rm -r usr/share/lintian etc/apt etc/needrestart
 mv usr/share/zsh/vendor-completions usr/share/zsh/site-functions
 # Debian wants these links absolute, and rpmlint relative.
 for link in etc/ganeti/hooks/*/*; do ln -sf "../../../..$(readlink "$link")" "$link"; done
@@ -74,6 +76,7 @@ set -- remove
 /usr/lib/systemd/system/*.service
 /usr/lib/systemd/system/*.d
 /usr/lib/systemd/system/multi-user.target.wants/*
+/usr/lib/sysusers.d/*
 /usr/lib/tmpfiles.d/*
 /usr/sbin/*
 /usr/share/bash-completion/completions/*

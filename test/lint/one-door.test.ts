@@ -63,7 +63,7 @@ describe('outside src/permissions and the changes folders', () => {
       // They pass on what their callers give them, or have a `run` of their own.
       'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
       // They start our own programs, reload our unit files, or deliver our messages.
-      'master/maintd master/no-voting notify/deliver ocf/log setup/hook',
+      'master/maintd master/no-voting notify/deliver ocf/log setup/hook shunning/drop-ins',
       // They act for Pacemaker's fencer, or for the master, which has asked the table.
       'fencing/oob-program incidents/node-hook shunning/lists',
       // It asks the table before each step.

@@ -15,6 +15,7 @@ import { filesOf } from '../runner/files.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const DIAGNOSE = './usr/share/ganeti-ha/node-diagnose-commands/';
+const APT = '/etc/apt/apt.conf.d/52ganeti-ha';
 const CRON = '/etc/cron.d/ganeti-ha-notify';
 const NEEDRESTART = '/etc/needrestart/conf.d/ganeti-ha.conf';
 const LOGROTATE = '/etc/logrotate.d/ganeti-ha';
@@ -65,6 +66,7 @@ describe('the Debian package', () => {
     }
     const hooks = [...HOOKS, ...SHARING.keys()].sort();
     assert.deepEqual(files.sort(), [
+      `.${APT}`,
       `.${CRON}`,
       ...hooks.map((hook) => `./etc/ganeti/hooks/${hook} -> ${SHIPPED}/${hook}`),
       `.${LOGROTATE}`,
@@ -74,20 +76,17 @@ describe('the Debian package', () => {
       './usr/lib/ocf/resource.d/ganeti/ganeti-master -> ../../../ganeti-ha/ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-master-promotable -> ../../../ganeti-ha/ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-node -> ../../../ganeti-ha/ganeti-ha',
-      './usr/lib/systemd/system/corosync.service.d/ganeti-ha-shunning.conf',
       './usr/lib/systemd/system/ganeti-maintd.service',
-      './usr/lib/systemd/system/ganeti-noded.service.d/ganeti-ha-shunning.conf',
       './usr/lib/systemd/system/ganeti-shun-failed.service',
       './usr/lib/systemd/system/ganeti-shun.service',
       './usr/lib/systemd/system/ganeti-shutdown.service',
-      './usr/lib/systemd/system/ganeti.service.d/ganeti-ha-shunning.conf',
       './usr/lib/systemd/system/multi-user.target.wants/ganeti-shun.service -> ../ganeti-shun.service',
       './usr/lib/systemd/system/multi-user.target.wants/ganeti-shutdown.service -> ../ganeti-shutdown.service',
       './usr/lib/systemd/system/pacemaker.service.d/ganeti-ha-drbd.conf',
       './usr/lib/systemd/system/pacemaker.service.d/ganeti-ha-quorum.conf',
       './usr/lib/systemd/system/pacemaker_remote.service.d/ganeti-ha-drbd.conf',
-      './usr/lib/systemd/system/pacemaker_remote.service.d/ganeti-ha-shunning.conf',
       './usr/lib/systemd/system/session-.scope.d/ganeti-ha-session.conf',
+      './usr/lib/sysusers.d/ganeti-ha.conf',
       './usr/lib/tmpfiles.d/ganeti-ha.conf',
       './usr/sbin/drbdsetup-84',
       './usr/sbin/fence_ganeti -> ../lib/ganeti-ha/ganeti-ha',
@@ -163,9 +162,9 @@ describe('the Debian package', () => {
     }
   });
 
-  it('treats only the files for cron, logrotate and needrestart as configuration, and no hook', () => {
+  it('treats only the files for apt, cron, logrotate and needrestart as configuration, and no hook', () => {
     const conffiles = execFileSync('dpkg-deb', ['--info', deb, 'conffiles'], { encoding: 'utf8' });
-    assert.deepEqual(conffiles.trim().split('\n'), [CRON, LOGROTATE, NEEDRESTART]);
+    assert.deepEqual(conffiles.trim().split('\n'), [APT, CRON, LOGROTATE, NEEDRESTART]);
   });
 
   it('depends on the programs that the agents call and on the libraries of the binary', () => {

@@ -1,6 +1,7 @@
 // Generates docs/reference/files.md. test/docs/reference.test.ts checks that no path of src/env/paths.ts is missing.
 
 import * as paths from '../../../src/env/paths.ts';
+import { SHUNNING_DROP_IN_FILES } from '../../../src/shunning/drop-ins.ts';
 import { BINARY, PROGRAMS } from '../../binary/programs.ts';
 import { DROP_INS, ENABLED_UNITS, OTHER_UNITS } from '../../deb/contents.ts';
 import { code, definitions, page, table } from './markdown.ts';
@@ -21,7 +22,9 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['The prefix of the files that hold webhook URLs.', paths.WEBHOOK_FILE_PREFIX],
     ['Programs that receive notifications.', paths.NOTIFICATION_SCRIPTS_DIR],
     ['[Simulated faults](agents.md#simulated-faults).', paths.SIMULATED_FAULTS_DIR],
+    ['Keeps unattended-upgrades from upgrading the cluster services.', '/etc/apt/apt.conf.d/52ganeti-ha'],
     ['Keeps needrestart from restarting the cluster services.', '/etc/needrestart/conf.d/ganeti-ha.conf'],
+    ['Drop-ins that exist only while a node is [shunned](../how-to/shunning.md).', ...SHUNNING_DROP_IN_FILES],
     ['Sends notifications while there is no master or no quorum.', '/etc/cron.d/ganeti-ha-notify'],
     ['Rotates the logs.', '/etc/logrotate.d/ganeti-ha'],
     ['Links to the [hooks](ganeti-interfaces.md#hooks).', paths.HOOKS_DIR],

@@ -60,6 +60,11 @@ async function assertShunned(host: string): Promise<void> {
   }
 }
 
+/** Whether systemd has loaded the drop-in that makes Corosync depend on the shunning rules. */
+async function hasDropIn(host: string): Promise<boolean> {
+  return (await lab.exec(host, 'systemctl show -p DropInPaths corosync')).stdout.includes('shunning');
+}
+
 async function bootAndListen(host: string): Promise<void> {
   await lab.boot(host);
   await lab.exec(host, LISTEN);
@@ -75,7 +80,9 @@ test('a shunned node reaches nobody, also after their reboots, and its guest is 
     assert.equal((await listReached(third, second)).length, ALL_PROBES);
     await lab.waitFor('data on the open connection', async () => (await countReceived()) !== '0', 10_000);
 
+    assert.equal(await hasDropIn(second), false);
     await onMaster('gnt-node', 'power', '--force', '--ignore-status', 'off', third);
+    assert.equal(await hasDropIn(second), true);
     const received = await countReceived();
     await assertShunned(third);
     assert.equal(await countReceived(), received, 'an open connection gets no data through');
@@ -105,6 +112,7 @@ test('a shunned node reaches nobody, also after their reboots, and its guest is 
     await assertShunned(third);
 
     await powerOn(third);
+    assert.equal(await hasDropIn(second), false);
     assert.equal((await listReached(third, second)).length, ALL_PROBES);
     await readmit(lab, third);
     assertNeverAway(client, 'shop');
