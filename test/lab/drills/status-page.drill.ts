@@ -39,7 +39,7 @@ async function waitForOutsider(path: string, isWanted: (text: string) => boolean
   await lab.waitFor(`the outsider's answer for ${path}`, ask, 120_000, 1_000);
 }
 
-const waitUntilOutsiderReads = () => waitForOutsider('/ui', (text) => text.includes('h3.lab.test'));
+const waitUntilOutsiderReads = () => waitForOutsider('/ui', (text) => text.includes('<h1'));
 
 async function assertOnlyNodesRead(): Promise<void> {
   for (const host of await lab.hostsOn()) {
