@@ -82,6 +82,8 @@ drill('neither the gate nor DRBD lets a failover by hand use an outdated copy', 
 
 drill('a guest starts by itself after its node has rebooted during a resync to that node', async (scene) => {
   const { lab, client, master, primary } = scene;
+  const stay = 'ocf:node-offline:on-shutdown:stay';
+  await runOnMaster(lab, 'gnt-cluster', 'add-tags', stay);
   await setResyncRate(lab, master, 250);
   await changeResyncRate(lab, primary, 250);
   await runOnMaster(lab, 'gnt-instance', 'replace-disks', '--submit', '-p', 'db');
@@ -89,6 +91,7 @@ drill('a guest starts by itself after its node has rebooted during a resync to t
   await lab.shutdown(primary);
   await bootAndWait(lab, primary);
   await client.waitUntilHeard('db', { on: primary });
+  await runOnMaster(lab, 'gnt-cluster', 'remove-tags', stay);
   await changeResyncRate(lab, primary, 61_440);
   await setResyncRate(lab, master, 61_440);
   const { tags = [] } = (await listInstances(lab, master)).get('db') ?? {};

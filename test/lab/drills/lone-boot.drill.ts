@@ -153,6 +153,7 @@ testInLab(
   async (lab, t) => {
     const client = await startGuest(lab, t);
 
+    await runStep(lab, 'h1', 'gnt-cluster add-tags ocf:node-offline:on-shutdown:stay');
     await lab.shutdown('h1');
     await waitUntilSucceeds(lab, 'h2', 'gnt-node modify --offline=yes --force --reason=ha-force h1');
     await runStep(lab, 'h2', 'gnt-instance failover --force --reason=ha-force db');

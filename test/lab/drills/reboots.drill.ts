@@ -59,44 +59,11 @@ async function assertAwaited(lab: Lab, mark: HistoryMark, host: string, name: st
   assert.ok(!(await hasJournalLine(lab, mark, host, 'loses its power with this node')), `guests of ${host}`);
 }
 
-drill(
-  'in a reboot of a node, guests migrate, and one with local disks is shut down and returns',
-  { shop: 'third', db: ['third', 'second'], notes: { on: 'third', isLocal: true } },
-  async ({ lab, client, mark, third }) => {
-    await reboot(lab, third);
-    assertNotSignaled(lab, third, 'notes');
-
-    await client.waitUntilHeard('notes', { on: third, timeoutMs: 180_000 });
-    await assertAwaited(lab, mark, third, 'notes');
-    await waitForEndOfMaintenance(lab);
-    for (const name of ['shop', 'db']) {
-      await client.waitUntilHeard(name, { on: third });
-      assertNeverAway(client, name);
-    }
-    return {};
-  },
-);
-
-drill(
-  'no guest notices a reboot of the master',
-  { shop: 'master', db: ['master', 'second'] },
-  async ({ lab, client, master }) => {
-    await lab.exec(master, MOVE_TO_SESSION);
-    await reboot(lab, master);
-    await waitForEndOfMaintenance(lab);
-    for (const name of ['shop', 'db']) {
-      await client.waitUntilHeard(name, { on: master });
-      assertNeverAway(client, name);
-    }
-    return {};
-  },
-);
-
 const SLOW_GUEST_MS = 30_000;
 
 drill(
   'poweroff on all nodes at once ends within a minute of the slowest guest',
-  { shop: 'master', db: ['third', 'second'] },
+  { shop: 'master', db: ['third', 'master'] },
   async ({ lab, t, client, mark, master, third }) => {
     // db notices its power button only when its QEMU continues.
     const signal = (name: string) =>
@@ -120,6 +87,39 @@ drill(
     await client.waitUntilHeard('db', { on: third, timeoutMs: 180_000 });
     await assertAwaited(lab, mark, master, 'shop');
     await assertAwaited(lab, mark, third, 'db');
+    return {};
+  },
+);
+
+drill(
+  'in a reboot of a node, guests migrate, and one with local disks is shut down and returns',
+  { shop: 'third', db: ['third', 'master'], notes: { on: 'third', isLocal: true } },
+  async ({ lab, client, mark, third }) => {
+    await reboot(lab, third);
+    assertNotSignaled(lab, third, 'notes');
+
+    await client.waitUntilHeard('notes', { on: third, timeoutMs: 180_000 });
+    await assertAwaited(lab, mark, third, 'notes');
+    await waitForEndOfMaintenance(lab);
+    for (const name of ['shop', 'db']) {
+      await client.waitUntilHeard(name, { on: third });
+      assertNeverAway(client, name);
+    }
+    return {};
+  },
+);
+
+drill(
+  'no guest notices a reboot of the master',
+  { shop: 'master', db: ['master', 'third'] },
+  async ({ lab, client, master }) => {
+    await lab.exec(master, MOVE_TO_SESSION);
+    await reboot(lab, master);
+    await waitForEndOfMaintenance(lab);
+    for (const name of ['shop', 'db']) {
+      await client.waitUntilHeard(name, { on: master });
+      assertNeverAway(client, name);
+    }
     return {};
   },
 );
