@@ -37,6 +37,12 @@ export const SIMULATIONS: Readonly<Record<(typeof SIMULATED_FAULT_NAMES)[number]
   'fencing-unproven': 'Fencing is not accepted as proof that a node is dead.',
 };
 
+const SIMULATION_LINES = {
+  'for 30m':
+    'This long after the file was modified. The units are `d`, `h`, `m` and `s`, or words such as `min`, and can be combined as in `1h30m`.',
+  'until 2026-01-31T12:00Z': 'At this time, which needs a zone such as `Z` or `+01:00`.',
+};
+
 export function agentsPage(): string {
   return page(
     '# OCF resource agents and fence agent',
@@ -48,6 +54,9 @@ export function agentsPage(): string {
     '## Simulated faults',
     `A file in ${code(SIMULATED_FAULTS_DIR)} with one of these names [simulates a fault](../how-to/agents.md#simulate-a-fault) on that node, by default for ten minutes.`,
     definitions(['condition', 'effect'], SIMULATIONS),
+    'The file may be empty, or have one of the following lines. `#` begins a comment. A simulation ends at most one day after its file was modified.',
+    definitions(['line', 'end of the simulation'], SIMULATION_LINES),
+    'Beside such a line, any other text is a note. A file is refused with [GNH010](reasons/GNH010.md) if it has text but no such line, two such lines, an invalid duration or time, or more than 16 MiB.',
     '## fence_ganeti',
     ...FENCE_AGENT_LONGDESC.map(plain),
     table(

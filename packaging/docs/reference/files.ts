@@ -1,6 +1,8 @@
 // Generates docs/reference/files.md. test/docs/reference.test.ts checks that no path of src/env/paths.ts is missing.
 
+import { getCurrentFormat, type StoredKind } from '../../../src/env/formats.ts';
 import * as paths from '../../../src/env/paths.ts';
+import { FORMAT_PROPERTY, PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
 import { SHUNNING_DROP_IN_FILES } from '../../../src/shunning/drop-ins.ts';
 import { BINARY, PROGRAMS } from '../../binary/programs.ts';
 import { DROP_INS, ENABLED_UNITS, OTHER_UNITS } from '../../deb/contents.ts';
@@ -213,6 +215,19 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
   ],
 };
 
+const PLACE_BY_STORED_KIND: Readonly<Record<StoredKind, string>> = {
+  setup: code(paths.LAST_APPLIED_SETUP_FILE),
+  logbook: code(paths.FAILURE_LOGBOOK_FILE),
+  event: `Each line of ${code(paths.EVENT_LOG_FILE)}`,
+  drbd: code(paths.DRBD_STATE_FILE),
+  shunned: code(paths.SHUNNED_NODES_FILE),
+  'queue-drain': code(paths.QUEUE_DRAINED_FILE),
+  'repair-command': `Each result in ${code(paths.NODE_REPAIRS_DIR)}`,
+  'fault-reports': code(paths.INCIDENT_REPORTS_FILE),
+  'known-offline': code(paths.OWN_NODE_MARKED_OFFLINE_FILE),
+  properties: `The property set ${code(PROPERTY_SET_ID)} in Pacemaker`,
+};
+
 const NFT_TABLES = {
   'inet ganeti_ha': 'Rejects Ganeti connections to a dead node, so that jobs do not wait for it.',
   'inet ganeti_ha_hung': 'Briefly rejects new connections to a noded that hangs.',
@@ -239,7 +254,7 @@ function list(names: readonly string[]): string {
 export function filesPage(): string {
   return page(
     '# Files and logs',
-    'ganeti-ha manages its state files itself, so do not edit them. Everything in `/run` is removed by a reboot.',
+    'ganeti-ha manages its state files itself, so do not edit them. The files in `/run` are disposable: a reboot removes them, and they need no backup.',
     ...Object.entries(GROUPS).flatMap(([title, rows]) => [
       `## ${title}`,
       table(
@@ -247,6 +262,16 @@ export function filesPage(): string {
         rows.map(([purpose, ...names]) => [names.map(code).join(', '), purpose]),
       ),
     ]),
+    '## Format versions',
+    `Data that outlive an upgrade have a format version. A file has it in the field \`format\`, and setup stores that of the cluster properties in ${code(FORMAT_PROPERTY)}. Data without a version have format 1. The files in \`/run\` have no version.`,
+    table(
+      ['data', 'current format'],
+      Object.entries(PLACE_BY_STORED_KIND).map(([kind, place]) => [
+        place,
+        String(getCurrentFormat(kind as StoredKind)),
+      ]),
+    ),
+    'ganeti-ha converts an older format whenever it reads the data, and never interprets a newer one. It saves a copy of a state file in a newer format before it replaces that file. If the cluster properties have a newer format, pauses and DRBD records count as unknown until you [upgrade](../how-to/install.md#upgrade) the node.',
     '## systemd units',
     `The package enables ${list(ENABLED_UNITS)}, and also installs ${list(OTHER_UNITS)}. It adds drop-ins to ${list(DROP_INS.map(([unit]) => unit))}.`,
     '## nftables tables',
