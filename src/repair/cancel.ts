@@ -1,6 +1,7 @@
 // Cancels waiting repair jobs that are obsolete, or stuck behind a start that hangs.
 
 import type { Env } from '../env/env.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { cancelOwnJob } from '../permissions/queue.ts';
 import type { LogEvent } from '../state/event-log.ts';
@@ -32,8 +33,14 @@ export async function cancelObsoleteRepairJobs(
     const instance = instances.find(({ name }) => job.instances.includes(name));
     if (instance === undefined) continue;
 
-    const whyObsolete = job.untouched === true ? explainObsoleteRepairJob(job, instance, facts) : undefined;
-    const text = whyObsolete ?? explainReplacement(job, instance, { facts, plan, isUnattended });
+    const explain = (): readonly (string | undefined)[] => {
+      const obsolete = job.untouched === true ? explainObsoleteRepairJob(job, instance, facts) : undefined;
+      return [obsolete, obsolete ?? explainReplacement(job, instance, { facts, plan, isUnattended })];
+    };
+    const [whyObsolete, text] = isolateInstance(explain, (because) => {
+      env.log('warning', `${instance.name}: job ${job.id} was not examined: ${because}`);
+      return [];
+    });
     if (text === undefined) continue;
 
     const { done, message } = await cancelOwnJob(call, env, job.id);

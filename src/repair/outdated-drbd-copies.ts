@@ -1,6 +1,8 @@
 // Lets DRBD promote the outdated copies that a repair plan uses with the administrator's consent.
 
+import { failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { isolateInstance } from '../ganeti/isolate.ts';
 import { giveUpUnreplicatedWrites } from '../instances/newer-data-records.ts';
 import { describeUnusableDrbdCopy } from '../instances/rules/mirror.ts';
 import { attributeActionToFailedNodes } from '../permissions/rules/table.ts';
@@ -41,12 +43,9 @@ export async function makeOutdatedDrbdCopiesPromotable(
 
     const permissionContext = attributeActionToFailedNodes(facts.permissionContext, primary, secondary);
     const nodeAhead = oldCopy.node === primary ? secondary : primary;
-    const attempt = await giveUpUnreplicatedWrites(
-      snapshot.instancesSnapshot,
-      permissionContext,
-      name,
-      oldCopy,
-      nodeAhead,
+    const attempt = await isolateInstance(
+      () => giveUpUnreplicatedWrites(snapshot.instancesSnapshot, permissionContext, name, oldCopy, nodeAhead),
+      failure,
     );
     if (attempt.kind === 'failed') {
       const text = `${name}: its old copy was not accepted: ${attempt.message}`;

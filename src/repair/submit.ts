@@ -112,8 +112,8 @@ export async function submitRepairPlanJobs(
   options: SubmitOptions,
 ): Promise<readonly SubmissionResult[]> {
   const { isUnattended = false } = options;
-  const results: SubmissionResult[] = [];
-  const steps = listPlannedSteps(facts, plan, isUnattended);
+  const { steps, refused } = listPlannedSteps(facts, plan, isUnattended);
+  const results: SubmissionResult[] = [...refused];
   const storageByInstance = new Map(steps.map((step) => [step.instance.name, nameStorageOfStep(step)]));
   const { hanging } = plan;
   const wouldHang = createHangPredictor(facts, hanging);
@@ -310,25 +310,32 @@ interface PlannedStep {
 
 const NO_CHANGE: TagChange = { set: [], remove: [] };
 
+/** Returns the steps of a plan, and a failure for each one that could not be prepared. */
 function listPlannedSteps(
   { nodes }: RepairFacts,
   plan: RepairPlan,
   mayDefer: boolean,
-): readonly PlannedStep[] {
+): { readonly steps: readonly PlannedStep[]; readonly refused: readonly FailedJobSubmission[] } {
   const steps: PlannedStep[] = [];
+  const refused: FailedJobSubmission[] = [];
 
   for (const { subject: instance, action, because, tags } of plan.instances) {
     if (action.kind !== 'repair') continue;
 
-    const changeWithRecords = addTagsForNodeReadmission(tags ?? NO_CHANGE, action.step, instance, nodes);
-    const change = mergeDeferredTagChange(changeWithRecords, instance);
-    if (mayDefer && isStartOrFailover(action.step) && canDeferTagWrite(change, instance)) {
-      steps.push({ instance, action, because, tags: NO_CHANGE, deferred: change });
-    } else {
-      steps.push({ instance, action, because, tags: change, deferred: NO_CHANGE });
-    }
+    const prepare = (): PlannedStep => {
+      const changeWithRecords = addTagsForNodeReadmission(tags ?? NO_CHANGE, action.step, instance, nodes);
+      const change = mergeDeferredTagChange(changeWithRecords, instance);
+      return mayDefer && isStartOrFailover(action.step) && canDeferTagWrite(change, instance)
+        ? { instance, action, because, tags: NO_CHANGE, deferred: change }
+        : { instance, action, because, tags: change, deferred: NO_CHANGE };
+    };
+    const on = { object: 'instance', name: instance.name } as const;
+    isolateInstance(
+      () => steps.push(prepare()),
+      (text) => refused.push({ on, step: action.step, text, known: true }),
+    );
   }
-  return steps;
+  return { steps, refused };
 }
 
 /**

@@ -34,6 +34,8 @@ const NAMES = [
   'a\0b',
 ] as const;
 
+const TAGS = ['ganeti:watcher:autorepair:failover', 'ocf:node-offline:on-shutdown:migrate'];
+
 const HOSTS = ['h1', 'h2', 'h3', 'h4'] as const;
 
 /** What the hostile instance's user does. The control run leaves out the two attacks. */
@@ -41,13 +43,20 @@ const ACTS = ['user-shutdown', 'kill-guest', 'qemu-answers-nonsense', 'huge-job'
 
 const ATTACKS: readonly string[] = ['qemu-answers-nonsense', 'huge-job'];
 
+type Fault = (host: string) => readonly string[];
+
+const maintain: Fault = (host) => [`60s gnt-ha master maintenance ${host}`];
+
+const shutDown: Fault = (host) => [`60s shutdown ${host}`];
+
 /** What the other guests have to recover from. */
-const FAULTS: readonly ((host: string) => readonly string[])[] = [
+const FAULTS: readonly Fault[] = [
+  maintain,
+  shutDown,
   (host) => [`60s power-off ${host}`],
   (host) => ['40s export-instance a2 h1 60m noshutdown', `80s power-off ${host}`],
   () => ['60s kill-guest a1', '+30s kill-guest a2'],
   (host) => [`60s drain ${host}`],
-  (host) => [`60s gnt-ha master maintenance ${host}`],
   (host) => [`60s report ${host} fault0 evacuate`],
 ];
 
@@ -70,13 +79,17 @@ export const hostileSchedules: fc.Arbitrary<Schedule> = fc
       fc.string({ unit: 'binary-ascii', minLength: 1 }),
     ),
     acts: fc.subarray([...ACTS], { maxLength: 2 }),
-    fault: fc.constantFrom(...FAULTS.keys()),
+    fault: fc.constantFrom(...FAULTS),
     victim: fc.nat(HOSTS.length - 1),
     places: fc.tuple(place, place, place),
   })
   .map(({ name, acts, fault, victim, places }) => {
     const hostAt = (offset: number): string => HOSTS[(victim + offset) % HOSTS.length] ?? 'h1';
     const canRun = canGanetiRunName(name);
+    const isUnknown = acts.includes('qemu-answers-nonsense');
+
+    // A maintenance does not begin if the state of one guest is unknown, because the node would not be empty.
+    const event = isUnknown && fault === maintain ? shutDown : fault;
 
     const build = (hostileName: string, ownActs: readonly string[]): Schedule => {
       const instances = places.map(({ template, offset }, index) => ({
@@ -87,15 +100,15 @@ export const hostileSchedules: fc.Arbitrary<Schedule> = fc
         ...(template === 'drbd' && { secondary: hostAt(offset + 1) }),
         ...(index === 0 && !canRun && { admin: 'down' }),
       }));
-      const cluster = { hosts: HOSTS.length, tags: ['ganeti:watcher:autorepair:failover'], instances };
+      const cluster = { hosts: HOSTS.length, tags: TAGS, instances };
 
       const own = ownActs.map((act) => `10s ${act} ${toWord(hostileName)}`);
-      const ofOthers = (FAULTS[fault]?.(hostAt(0)) ?? []).map((line) => line.replace(/ a\d/, '$&.lab.test'));
+      const ofOthers = event(hostAt(0)).map((line) => line.replace(/ a\d/, '$&.lab.test'));
       return { cluster: `${JSON.stringify(cluster)}\n`, commands: `${[...own, ...ofOthers].join('\n')}\n` };
     };
 
     // A guest whose QEMU answers nonsense may wait for a person. Any other must recover whatever its name.
-    const mustRecover = canRun && !acts.includes('qemu-answers-nonsense');
+    const mustRecover = canRun && !isUnknown;
     const control = build(
       'x.lab.test',
       acts.filter((act) => !ATTACKS.includes(act)),

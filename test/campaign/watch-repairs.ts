@@ -100,13 +100,16 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
     return reasons.some((problem) => problem.instances?.includes(name));
   }
 
-  /** Searches the whole log, because an unchanged problem is logged only once in several hours. */
+  /**
+   * Searches the whole log, because an unchanged problem is logged only once in several hours. An endless name is
+   * shortened there.
+   */
   function isReported(reporter: SimHost, name: string): boolean {
     return world.lines.some(
       ({ host, text }) =>
         host === reporter.name &&
         (/repair-blocked|GNH4/.test(text)
-          ? text.includes(name) || isListed(reporter, name)
+          ? text.includes(name.slice(0, 60)) || isListed(reporter, name)
           : BLOCKS_ALL_NODES.test(text) || BLOCKS_REPAIRS.test(text)),
     );
   }
