@@ -11,6 +11,7 @@ import {
   type MaintdOptions,
 } from '../src/daemon/options.ts';
 import type { Env, Log } from '../src/env/env.ts';
+import { replaceControlCharacters } from '../src/env/format.ts';
 import { HttpServerProcess } from '../src/env/http-child.ts';
 import type { HttpAnswer, ListenAddress } from '../src/env/http-server.ts';
 import { MAINTD_LOG_FILE, MAINTD_PID_FILE } from '../src/env/paths.ts';
@@ -91,7 +92,7 @@ function createLog({ debug, log: file }: MaintdOptions): Log {
   return (level, message) => {
     if (level === 'debug' && debug !== true) return;
 
-    const line = `${new Date().toISOString()} ${level}: ${message}\n`;
+    const line = `${new Date().toISOString()} ${level}: ${replaceControlCharacters(message)}\n`;
     if (file === undefined) {
       process.stderr.write(line);
     } else {

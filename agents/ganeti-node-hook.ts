@@ -23,7 +23,9 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       return printAnswer(await handleGuestsHookRequest(env));
     case 'check': {
       const { reportFailoverReadiness } = await import('../src/check/node-hook.ts');
-      return printAnswer(await reportFailoverReadiness(env, project.version));
+      const { compareConfigFileWithCluster } = await import('../src/setup/settings-in-force.ts');
+      const program = { version: project.version, compareConfigFileWithCluster };
+      return printAnswer(await reportFailoverReadiness(env, program));
     }
     case 'logbook': {
       const { handleLogbookSyncRequest } = await import('../src/report/logbook.ts');

@@ -16,9 +16,15 @@ import {
 } from '../fencing/rules.ts';
 import type { XmlElement } from '../pacemaker/xml.ts';
 import { hasFenceDevices, readManagedFenceDevices, toFenceDeviceId } from '../setup/cib.ts';
+import { usesSshByDefault } from '../setup/rules/agent-options.ts';
 import { type BmcAddressProposal, findCommonBmcSubnet } from '../setup/rules/bmc.ts';
 import { toFenceDeviceConfigKey } from '../setup/rules/config-schema.ts';
-import { type ConfigFileEdits, type ConfigMistake, toConfigMistake } from '../setup/rules/config-values.ts';
+import {
+  type ConfigFileEdits,
+  type ConfigFileValues,
+  type ConfigMistake,
+  toConfigMistake,
+} from '../setup/rules/config-values.ts';
 import type { MembershipPlan, SetupStep } from '../setup/rules/facts.ts';
 import {
   compareFenceDeviceWithCib,
@@ -30,6 +36,7 @@ import {
   planDevicesForNewNodes,
   planFenceDeviceResources,
 } from '../setup/rules/fence-devices.ts';
+import { findOptionsFileCopy, readSecretOptions } from '../setup/rules/fence-secrets.ts';
 import { toPacemakerName } from '../setup/rules/remote.ts';
 import type { SetupContextWithSettings, SetupFlags } from './setup-options.ts';
 
@@ -118,7 +125,9 @@ export async function planAndTestFenceDevices(
     compareFenceDeviceWithCib(device, present, settings.record?.optionNames ?? []),
   );
   const hasChangedFile = (device: FenceDevice): boolean =>
-    listDevicePasswordFiles(device).some((path) => settings.changed.includes(path));
+    [...listDevicePasswordFiles(device), findOptionsFileCopy(device)].some((path) =>
+      settings.changed.includes(path),
+    );
   const untested = changes
     .filter(({ device, isChanged }) => isChanged || hasChangedFile(device))
     .map(({ device }) => device);
@@ -251,7 +260,8 @@ async function tryDevices(
   for (const device of devices) {
     const path = listDevicePasswordFiles(device).find((file) => settings.copies.has(file)) ?? '';
     const { content, source } = settings.copies.get(path) ?? {};
-    const configured = { ...device, id: toFenceDeviceId(device) };
+    const options = { ...device.options, ...readSecretOptions(device, settings.copies) };
+    const configured = { ...device, options, id: toFenceDeviceId(device) };
     const trial = await queryConfiguredDeviceStatus(
       env,
       configured,
@@ -282,6 +292,15 @@ async function tryDevices(
   return problems.size === 0;
 }
 
+/** Returns a hint if setup has chosen ssh for a device, which may know only telnet. */
+function adviseOnSsh({ agent, cord }: FenceDevice, { devices }: ConfigFileValues): string {
+  const index = cord === undefined ? 0 : 1;
+  if (!usesSshByDefault(agent, devices[index]?.options ?? {})) return '';
+
+  const key = toFenceDeviceConfigKey(index, 'options', 'ssh');
+  return `. Setup logs in by ssh, so enable that on the device. To send the password unencrypted by telnet, add: --set ${key}=0`;
+}
+
 /**
  * Returns the configuration error that the status query of a fence device has revealed, or undefined if the
  * device works.
@@ -302,7 +321,9 @@ function findProblem(
   if (trial.kind === 'off') {
     return toConfigMistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
   }
-  if (trial.kind === 'no-answer') return toConfigMistake(`${name} does not answer: ${trial.message}`, key);
+  if (trial.kind === 'no-answer') {
+    return toConfigMistake(`${name} does not answer: ${trial.message}${adviseOnSsh(device, entries)}`, key);
+  }
 
   const unknown = trial.ignored?.find(
     (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),

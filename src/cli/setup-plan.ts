@@ -19,12 +19,15 @@ import {
   planCibFragments,
   planStepsToApplyCibFragments,
 } from '../setup/rules/configuration.ts';
+import { DEFAULT_POLICY_OUTLINE } from '../setup/rules/default-policy.ts';
 import {
   hasCustomDrbdFencingPolicy,
   planDisableFencePeerHandler,
   planEnableFencePeerHandler,
 } from '../setup/rules/drbd.ts';
-import type { SetupStep } from '../setup/rules/facts.ts';
+import type { SetupFacts, SetupStep } from '../setup/rules/facts.ts';
+import { isNewOrReinstalledNode } from '../setup/rules/fence-devices.ts';
+import { planFenceSecrets } from '../setup/rules/fence-secrets.ts';
 import { type FencingLevelPlan, planFencingLevels } from '../setup/rules/fencing-levels.ts';
 import { planMissingHookSymlinks } from '../setup/rules/hook-links.ts';
 import { hasManagedHostsLines, planHostsFiles } from '../setup/rules/hosts-file.ts';
@@ -68,7 +71,12 @@ function addMode(plan: SetupPlan, cluster: SetupRunWithMembershipPlan): SetupPla
   const off = isArmed ? [] : planDisableFencePeerHandler(facts, facts.drbd);
   const on = isArmed ? planEnableFencePeerHandler(facts, facts.drbd) : [];
   return {
-    outline: [...outline, ...plan.outline, ...listTexts([...off, ...on])],
+    outline: [
+      ...outline,
+      ...(settings.addsDefaultPolicy ? [DEFAULT_POLICY_OUTLINE] : []),
+      ...plan.outline,
+      ...listTexts([...off, ...on]),
+    ],
     steps: [...first, ...off, ...disable, ...plan.steps, ...last, ...on],
   };
 }
@@ -100,9 +108,11 @@ async function planAll(cluster: SetupRunWithMembershipPlan, tried: TestedFenceDe
   const dropsSecond = !nodesOnly && settings.entries.devices.length === 1;
   const levels = planFencingLevels({ facts, devices: tried.devices, present, waitSeconds, dropsSecond });
   const parts = await planMissingParts(cluster, levels);
+  const secrets = planSecrets(cluster, tried);
   const last = [
     ...levels.removals,
     ...tried.removals,
+    ...secrets.last,
     ...planNodeNameAttributes(facts, remote, present),
     ...afterStart,
   ];
@@ -114,23 +124,69 @@ async function planAll(cluster: SetupRunWithMembershipPlan, tried: TestedFenceDe
   const targets = listNotificationTargets(settings).map((target) => ({ target, hash: hashText(target) }));
   const notify = planNotificationReceivers(facts, nodesOnly ? undefined : targets);
   const copies = planFileDistribution(facts, settings, settings.entries.devices.length > 0, remote);
-  // Update the lines that an earlier setup has added to /etc/hosts. If there are none, `offerHostsLines` asks
-  // the administrator about adding them at the end of setup.
-  const upkeep = [
-    ...planMissingHookSymlinks(facts),
-    ...(hasManagedHostsLines(facts) ? planHostsFiles(facts).steps : []),
-  ];
+  const upkeep = planUpkeep(facts);
   const tags = nodesOnly ? [] : planClusterTagChanges(settings.record?.tags ?? [], facts.tags);
 
   const outline = [
     describeMembershipChange(cluster, members, forming),
+    describeNewRootAccess(facts, cluster.steps),
     ...copies.outline,
-    ...listTexts([...tags, ...parts.filter((step) => 'xml' in step)]),
+    ...listTexts([...secrets.first, ...tags, ...parts.filter((step) => 'xml' in step)]),
     ...notify.outline,
     listTexts([...upkeep, ...last]).join('; '),
   ];
-  const steps = [...upkeep, ...copies.steps, ...tags, ...notify.steps, ...forming, ...parts, ...last];
+  const steps = [
+    ...upkeep,
+    ...secrets.first,
+    ...copies.steps,
+    ...tags,
+    ...notify.steps,
+    ...forming,
+    ...parts,
+    ...last,
+  ];
   return { outline: outline.filter((line) => line !== ''), steps };
+}
+
+/**
+ * Plans the steps that restore our hooks, and update the lines that an earlier setup has added to /etc/hosts.
+ * If there are none, `offerHostsLines` asks the administrator about adding them at the end of setup.
+ */
+function planUpkeep(facts: SetupFacts): readonly SetupStep[] {
+  return [
+    ...planMissingHookSymlinks(facts),
+    ...(hasManagedHostsLines(facts) ? planHostsFiles(facts).steps : []),
+  ];
+}
+
+/** Plans where the secret options are stored, and warns about those that Pacemaker has already logged. */
+function planSecrets(
+  cluster: SetupRunWithMembershipPlan,
+  { devices }: TestedFenceDevices,
+): ReturnType<typeof planFenceSecrets> {
+  const { env, io, settings, nodesOnly } = cluster;
+  const areDevicesComplete = !nodesOnly && settings.entries.devices.length > 0;
+  const plan = planFenceSecrets({ ...cluster, devices, areDevicesComplete, nowMs: env.clock.now() });
+
+  if (plan.exposed.length > 0) {
+    io.print(
+      `Pacemaker's logs and old configurations still have the value of ${plan.exposed.join(', ')}. Change that secret afterwards.\n`,
+    );
+  }
+  return plan;
+}
+
+/**
+ * Returns the line of the plan's summary that names the nodes which gain root on all others by joining
+ * Pacemaker. Master candidates have that power in Ganeti already.
+ */
+export function describeNewRootAccess(facts: SetupFacts, steps: readonly SetupStep[]): string {
+  const names = facts.nodes
+    .filter(({ name, isCandidate, report }) => report && !isCandidate && isNewOrReinstalledNode(facts, name))
+    .map(({ name }) => name);
+  if (steps.length === 0 || names.length === 0) return '';
+
+  return `let root on ${names.join(', ')} become root on ALL nodes, which Ganeti alone allows only to master candidates`;
 }
 
 /** Returns the line of the plan's summary that says how the Pacemaker cluster is formed or changed. */

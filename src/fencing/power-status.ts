@@ -1,6 +1,8 @@
 // Asks a fence device for its power status, and a node for the address of its own BMC.
 
 import type { CommandOutcome, Env } from '../env/env.ts';
+import { isIpAddress } from '../env/ip-addresses.ts';
+import { CIB_SECRETS_DIR } from '../env/paths.ts';
 import { describeCommandFailure, runTool } from '../env/tools.ts';
 import { readCibConfigurationFromDisk } from '../pacemaker/cib.ts';
 import { listUsableFenceDevices } from '../pacemaker/fencing.ts';
@@ -87,7 +89,7 @@ function addSecrets({ files }: Env, device: StoredDevice): StoredDevice {
   const options = Object.entries(device.options).map(([name, value]) => {
     if (value !== CIBSECRET_PLACEHOLDER) return [name, value];
 
-    const secret = files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`);
+    const secret = files.read(`${CIB_SECRETS_DIR}/${device.id}/${name}`);
     return [name, secret.kind === 'ok' ? secret.value.trimEnd() : value];
   });
   return { ...device, options: Object.fromEntries(options) };
@@ -187,7 +189,7 @@ export async function resolveBmcAddresses(env: Env, device: FenceDevice): Promis
 /** Returns the IPv4 addresses of a host, or none if it cannot be resolved. */
 export async function resolveHost(env: Env, address: string): Promise<readonly string[]> {
   if (address.includes(':')) return [];
-  if (/^[\d.]+$/.test(address)) return [address];
+  if (isIpAddress(address)) return [address];
 
   const { value } = await runTool(env, ['getent', 'ahostsv4', '--', address], LOCAL_TIMEOUT_MS);
   return [...new Set(value?.match(/^[\d.]+/gm))];

@@ -148,6 +148,9 @@ const CHOOSES_NODES = /^pcmk_host_(?:list|check)$/i;
 /** Matches the options that make an agent run a program or write a file, even for a status query. */
 const DOES_MORE = /(?:_path|_script|_program)$|^(?:exec|command|cmd|ssh_options|debug|debug_file)$/i;
 
+/** Keeps `fence_apc` from asking for version 1 of ssh, which OpenSSH no longer has. */
+export const APC_SSH_OPTIONS = '-2';
+
 /**
  * Matches the fence agent options whose values may contain spaces.
  *
@@ -265,7 +268,8 @@ function findOptionFault(name: string, value: string): string | undefined {
   }
   if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
 
-  if (isPasswordProgram(name, value)) return undefined;
+  const isOwnSshOption = name === 'ssh_options' && value === APC_SSH_OPTIONS;
+  if (isPasswordProgram(name, value) || isOwnSshOption) return undefined;
   if (DOES_MORE.test(name)) return `With the option ${name} a trial could do more than ask. Leave it out`;
 
   if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value)) {
@@ -370,7 +374,19 @@ function describeTarget(device: FenceDevice): string {
 
   const isForOneMachine = FOR_ONE_MACHINE.test(agent) && ip !== undefined;
   const port = ipport ?? (WITH_IPMITOOL.test(agent) ? IPMI_PORT : undefined);
-  return JSON.stringify([ip?.toLowerCase(), port, target, system, isForOneMachine ? '' : (plug ?? node)]);
+  const machine = isForOneMachine ? '' : normalizePlug(plug ?? node);
+  return JSON.stringify([ip && normalizeHost(ip), port, target, system, machine]);
+}
+
+/** Returns one spelling for all those of a host name or an IP address. */
+function normalizeHost(host: string): string {
+  const ipv6 = URL.parse(`http://[${host.replace(/^\[|\]$/g, '')}]`)?.hostname;
+  return ipv6 ?? host.toLowerCase().replace(/\.$/, '');
+}
+
+/** Removes the leading zeros of a plug's number. */
+export function normalizePlug(plug: string): string {
+  return plug.replace(/^0+(?=\d+$)/, '');
 }
 
 const IPMI_PORT = '623';
@@ -405,7 +421,7 @@ export function parsePowerStatus(outcome: CommandOutcome): 'on' | 'off' | 'no-an
  * names, such as `community` and `snmp_priv_passwd`.
  */
 const HARMLESS =
-  /^(?:ip|ipaddr|ipport|plug|port|username|login|lanplus|cipher|privlvl|method|auth|target|delay|inet[46]_only|secure|ssh|ssl(?:_secure|_insecure)?|notls|(?:redfish|systems)_uri|snmp_(?:version|sec_level|\w+_prot)|ipmitool_path|password_script|pcmk_\w+|\w+_(?:timeout|wait))$/;
+  /^(?:ip|ipaddr|ipport|plug|port|username|login|lanplus|cipher|privlvl|method|auth|target|delay|inet[46]_only|secure|ssh|ssh_options|ssl(?:_secure|_insecure)?|notls|(?:redfish|systems)_uri|snmp_(?:version|sec_level|\w+_prot)|ipmitool_path|password_script|pcmk_\w+|\w+_(?:timeout|wait))$/;
 
 /** Whether the value of this option of a fence device may be shown. */
 export function isNonSecretOption(name: string): boolean {

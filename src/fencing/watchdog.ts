@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
+import { isRunByRoot } from '../env/process-identity.ts';
 
 /** The fencer's name for sbd's watchdog, which a fencing level can list like a device. */
 export const WATCHDOG_DEVICE_ID = 'watchdog';
@@ -21,6 +22,8 @@ export const SBD_REPORT_SCHEMA = v.object({
   needsSystemd: v.boolean(),
   /** Whether sbd is configured to use a shared disk. */
   hasDisk: v.boolean(),
+  /** Whether sbd is told the name of its node, as setup does when it enables the watchdog. */
+  hasNodeName: v.optional(v.boolean()),
   timeoutSeconds: v.number(),
   /** The file of the watchdog device. */
   path: v.string(),
@@ -33,13 +36,11 @@ export type SbdReport = v.InferOutput<typeof SBD_REPORT_SCHEMA>;
 /** The defaults of sbd(8). */
 const DEFAULTS = { device: '/dev/watchdog', timeoutSeconds: 5 };
 
-const TIMEOUT_MS = 8_000;
-
 /**
  * Reports the state of sbd and its watchdog on this node, without changing anything. The watchdog is read
  * from sysfs (Linux, ABI/testing/sysfs-class-watchdog).
  */
-export async function collectSbdReport(env: Env): Promise<SbdReport> {
+export function collectSbdReport(env: Env): SbdReport {
   const { files } = env;
   const textOf = (path: string): string => files.read(path).value?.trim() ?? '';
   const settings = textOf(SBD_SETTINGS_FILE);
@@ -53,14 +54,12 @@ export async function collectSbdReport(env: Env): Promise<SbdReport> {
   const isWatchdog =
     number !== undefined && files.stat(path).kind === 'other' && files.stat(folder).kind === 'directory';
 
-  // pidof ends with 1 if it finds no such process.
-  const found = await env.run({ program: 'pidof', args: ['sbd'], timeoutMs: TIMEOUT_MS });
-
   return {
     isInstalled: files.stat('/usr/sbin/sbd').kind === 'file',
-    isRunning: found.kind === 'exited' && found.code <= 1 ? found.code === 0 : undefined,
+    isRunning: isRunByRoot(env, 'sbd'),
     needsSystemd: textOf('/etc/init.d/sbd').includes('No sbd devices defined'),
     hasDisk: settingOf('SBD_DEVICE') !== undefined,
+    hasNodeName: settingOf('SBD_OPTS') === '-n',
     timeoutSeconds: Number(settingOf('SBD_WATCHDOG_TIMEOUT')) || DEFAULTS.timeoutSeconds,
     path,
     device: isWatchdog

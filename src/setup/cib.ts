@@ -1,5 +1,6 @@
 // Builds the XML that `gnt-ha setup` adds to Pacemaker's configuration, and compares it with the current CIB.
 
+import { getCurrentFormat } from '../env/formats.ts';
 import {
   FENCE_DELAY_AGENT_NAME,
   formatFenceDelayDeviceId,
@@ -8,7 +9,14 @@ import {
 } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { isTrue, listConfiguredAgents, REMOTE_RESOURCE_DESCRIPTION, readNvpairs } from '../pacemaker/cib.ts';
+import {
+  FORMAT_PROPERTY,
+  isTrue,
+  listConfiguredAgents,
+  PROPERTY_SET_ID,
+  REMOTE_RESOURCE_DESCRIPTION,
+  readNvpairs,
+} from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/xml.ts';
 
@@ -230,12 +238,21 @@ function formatPairs(prefix: string, pairs: Readonly<Record<string, string>>, in
   return lines.join('');
 }
 
-function formatPropertiesXml(properties: Readonly<Record<string, string>>): string {
+function formatPropertiesXml(
+  properties: Readonly<Record<string, string>>,
+  set = 'cib-bootstrap-options',
+): string {
   return `  <crm_config>
-    <cluster_property_set id="cib-bootstrap-options">
-${formatPairs('cib-bootstrap-options', properties, '      ')}    </cluster_property_set>
+    <cluster_property_set id="${set}">
+${formatPairs(set, properties, '      ')}    </cluster_property_set>
   </crm_config>
 `;
+}
+
+/** Returns the XML that records the format of our cluster properties. */
+export function buildFormatPropertyXml(): string {
+  const properties = { [FORMAT_PROPERTY]: String(getCurrentFormat('properties')) };
+  return `<configuration>\n${formatPropertiesXml(properties, PROPERTY_SET_ID)}</configuration>\n`;
 }
 
 function formatAttributesXml(id: string, pairs: FenceDevice['options'], kind = 'instance'): string {
@@ -255,6 +272,13 @@ function formatParametersXml(id: string, parameters: FenceDevice['options']): st
 /** Returns the XML that sets parameters of an existing resource. */
 export function buildResourceParametersXml(id: string, parameters: FenceDevice['options']): string {
   return formatResourcesXml(formatParametersXml(id, parameters));
+}
+
+/** Returns the XML that sets meta attributes of existing resources. */
+export function buildMetaAttributesXml(ids: readonly string[], pairs: FenceDevice['options']): string {
+  const format = (id: string): string =>
+    `    <primitive id="${id}">\n${formatAttributesXml(id, pairs, 'meta')}    </primitive>\n`;
+  return formatResourcesXml(ids.map(format).join(''));
 }
 
 /** Returns the XML for the fence devices. The XML disables fencing if there is no device and no watchdog. */

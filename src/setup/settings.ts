@@ -8,17 +8,19 @@ import { SETUP_EXAMPLE_FILE, SETUP_YAML_FILE, WEBHOOK_FILE_PREFIX } from '../env
 import { readTypedFile } from '../env/typed-file.ts';
 import { DISTRIBUTED_FILE_PATH_PATTERN, isSetupFileEdited, type SetupRecord } from '../state/setup-record.ts';
 import { readConfigAndSecretsFrom } from './observe.ts';
+import { observeOwnRepairs } from './own-repairs.ts';
 import { planConfigEditsForRemovedNodes } from './rules/config-differences.ts';
 import { toFenceDeviceConfigKey } from './rules/config-schema.ts';
 import {
   type ConfigFileEdits,
   type ConfigFileValues,
   type ConfigMistake,
-  findFenceDeviceConfigMistake,
+  findConfigMistake,
   findMapKeyMatchingNodeName,
   normalizeNodeNameInKey,
   toConfigMistake,
 } from './rules/config-values.ts';
+import { decideDefaultPolicy, isFirstArming } from './rules/default-policy.ts';
 import type { SetupFacts } from './rules/facts.ts';
 import { DEVICE_SECRET_FILES, listBmcPasswordFiles } from './rules/fence-devices.ts';
 import { parseOptionsFile } from './rules/options-file.ts';
@@ -50,6 +52,8 @@ export interface SetupSettings {
   readonly previous: SetupRecord | undefined;
   /** The settings that the first run of setup has imported from cluster tags into the configuration file. */
   readonly adopted: readonly string[];
+  /** Whether this run adds the default repair policy to the configuration file. */
+  readonly addsDefaultPolicy?: boolean;
   /** Whether this run may arm the cluster: it is the first, an option asks for that, or a person confirms. */
   readonly mayArm: boolean;
   /** A note for each setting that stays off, although the configuration file would switch it on. */
@@ -108,7 +112,7 @@ export async function loadSettings(
 
   const { entries: wanted, mistakes } = parseConfigFile(edited);
   const explain = explainWith(before.lines, given);
-  const error = mistakes[0] ?? findFenceDeviceConfigMistake(wanted, nodes);
+  const error = mistakes[0] ?? findConfigMistake(wanted, nodes);
   if (error !== undefined) return { ...failure(explain(error)), isUsageError: isGiven(given, error.key) };
 
   const { entries, notes } =
@@ -122,11 +126,50 @@ export async function loadSettings(
   const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
   if (secrets.kind === 'failed') return failure(explain(secrets));
 
-  const copies = new Map([[SETUP_YAML_FILE, toCopy(SETUP_YAML_FILE, edited)], ...secrets.value]);
-  const optionNames = listOptionNames(copies, [before.entries, entries]);
+  const draft = { text: edited, secrets: secrets.value, given, oldEntries: before.entries, caller };
+  return await completeSettings(env, facts, { ...draft, stored }, common);
+}
+
+/** The configuration file after the edits of the command line, with the secrets that it names. */
+interface Draft {
+  readonly text: string;
+  readonly secrets: DistributedFiles;
+  readonly given: ConfigFileEdits;
+  /** The values of the file before the edits. */
+  readonly oldEntries: ConfigFileValues;
+  readonly caller: SetupCaller;
+  readonly stored: StoredSetup;
+}
+
+/** Adds the default repair policy, and then the files and the record that the nodes get. */
+async function completeSettings(
+  env: Env,
+  facts: SetupFacts,
+  { text, secrets, given, oldEntries, caller, stored }: Draft,
+  settings: Omit<SetupSettings, 'copies' | 'record' | 'changed'>,
+): Promise<SetupSettings> {
+  const { previous } = settings;
+  const input = { facts, entries: settings.entries, given, previous, isUnattended: caller === 'script' };
+  const hasOwnRepairs = isFirstArming(input) && (await observeOwnRepairs(env));
+  const policy = decideDefaultPolicy({ ...input, hasOwnRepairs });
+  const entries = { ...settings.entries, ...policy.values };
+
+  const { editConfigFile } = await import('./config-file.ts');
+  const file = toCopy(SETUP_YAML_FILE, editConfigFile(text, policy.edits));
+  const copies = new Map([[SETUP_YAML_FILE, file], ...secrets]);
+  const optionNames = listOptionNames(copies, [oldEntries, entries]);
   const tags = listClusterTagsForConfigFile(entries, facts.tags);
-  const record = buildSetupRunRecord(previous, copies, { optionNames, tags }, run);
-  return { ...common, copies, record, changed: listChanged(stored, copies) };
+  const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
+
+  return {
+    ...settings,
+    entries,
+    notes: [...settings.notes, ...policy.notes],
+    addsDefaultPolicy: 'repairs.policy' in policy.edits && policy.remembered.hasDefaultPolicy === true,
+    copies,
+    record: buildSetupRunRecord(previous, copies, { optionNames, tags, ...policy.remembered }, run),
+    changed: listChanged(stored, copies),
+  };
 }
 
 /**
@@ -222,14 +265,17 @@ function findWebhookCopy(source: string): string {
 }
 
 /** Lists the mail addresses and URLs that get notifications. */
-export function listNotificationTargets({ entries, copies }: SetupSettings): readonly string[] {
+export function listNotificationTargets({
+  entries,
+  copies,
+}: Pick<SetupSettings, 'entries' | 'copies'>): readonly string[] {
   const read = (target: string): string =>
     copies.get(findWebhookCopy(target.slice(IN_FILE.length)))?.content.trim() ?? '';
   return (entries[RECEIVERS] ?? []).map((target) => (target.startsWith(IN_FILE) ? read(target) : target));
 }
 
 /** Describes a file to distribute. A secret is stored as it is tested: without the white space around it. */
-function toCopy(source: string, text: string): DistributedFile {
+export function toCopy(source: string, text: string): DistributedFile {
   const content = source === SETUP_YAML_FILE ? text : `${text.trim()}\n`;
   return { source, content, hash: hashTrimmedText(content) };
 }
@@ -330,7 +376,7 @@ function readSecrets(
     copies.set(path, toCopy(source, text));
   }
 
-  return { kind: 'ok', value: new Map([...keepUnnamedPasswords(input.entries, known), ...copies]) };
+  return { kind: 'ok', value: new Map([...keepUnnamedSecrets(input.entries, known), ...copies]) };
 }
 
 const OUTDATED = 'differs from the secret in use, and predates the last setup. If it is outdated, delete it.';
@@ -373,19 +419,19 @@ function readSecret(
 }
 
 /**
- * Returns the password files to keep although the configuration file does not mention them. A fence device
+ * Returns the secret files to keep although the configuration file does not mention them. A fence device
  * may still read such a file, for example one that an administrator installed by hand.
  */
-function keepUnnamedPasswords(
-  { devices }: ConfigFileValues,
-  { texts, record }: StoredSetup,
-): DistributedFiles {
+function keepUnnamedSecrets({ devices }: ConfigFileValues, { texts, record }: StoredSetup): DistributedFiles {
   const sharedPaths = DEVICE_SECRET_FILES.map(({ password }) => password);
   const nodePaths = Object.values(devices[0]?.nodes ?? {}).flatMap(listBmcPasswordFiles);
   const isOwnSource = (path: string): boolean => (record?.copies[path]?.source ?? path) === path;
   const paths = [...sharedPaths, ...nodePaths].filter(
     (path) => path.endsWith('-password') || isOwnSource(path),
   );
+
+  // If the file lists no device, Pacemaker keeps its devices, and a new member needs their secret options.
+  if (devices.length === 0) paths.push(...DEVICE_SECRET_FILES.map(({ options }) => options));
 
   const kept = [...texts].filter(([path]) => paths.includes(path));
   return new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));

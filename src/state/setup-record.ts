@@ -37,6 +37,10 @@ export const SETUP_RECORD_SCHEMA = v.object({
   optionNames: v.pipe(v.array(v.string()), v.readonly()),
   /** The cluster tags that setup has written. They are kept to detect settings changed outside setup. */
   tags: v.pipe(v.array(v.string()), v.readonly()),
+  /** Whether the cluster has ever been armed. */
+  wasArmed: v.optional(v.boolean()),
+  /** Whether the repair policy is the one that the first arming has written. */
+  hasDefaultPolicy: v.optional(v.boolean()),
 });
 
 /** What `gnt-ha setup` last applied on a node. */

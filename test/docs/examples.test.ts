@@ -10,7 +10,7 @@ import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';
 import { listTagWarnings } from '../../src/repair/rules/policy.ts';
 import { editConfigFile, parseConfigFile } from '../../src/setup/config-file.ts';
 import { explainUnknownKey } from '../../src/setup/rules/config-schema.ts';
-import { findFenceDeviceConfigMistake } from '../../src/setup/rules/config-values.ts';
+import { findConfigMistake } from '../../src/setup/rules/config-values.ts';
 import { filesOf } from '../runner/files.ts';
 import { taggedCluster } from '../src/repair/small-cluster.ts';
 import { readText } from './project.ts';
@@ -23,7 +23,7 @@ const FIRST_DEVICE = 'fencing:\n  devices:\n    - agent: ipmilan\n';
 function checkFile(text: string): void {
   const { entries, mistakes } = parseConfigFile(text);
   assert.deepEqual(mistakes, []);
-  assert.equal(findFenceDeviceConfigMistake(entries, ['node1', 'node2', 'node3']), undefined);
+  assert.equal(findConfigMistake(entries, ['node1', 'node2', 'node3']), undefined);
 }
 
 /** `isMention`: running text may name a command or an option without its argument. */

@@ -52,6 +52,10 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       '/etc/corosync/qdevice/net/nssdb',
       '/etc/corosync/qnetd/nssdb',
     ],
+    [
+      'Setup stores the secret options of its fence devices here, readable only by root.',
+      paths.CIB_SECRETS_DIR,
+    ],
     ['Setup creates this key if the cluster has remote nodes.', '/etc/pacemaker/authkey'],
     ['Setup sets `SBD_WATCHDOG_TIMEOUT` and `SBD_OPTS` if you use a watchdog.', '/etc/default/sbd'],
     ['Setup offers to add missing names, in lines marked `#gnt-ha-setup`.', '/etc/hosts'],

@@ -300,7 +300,7 @@ function findMissedSetup(
   );
 }
 
-/** Reports cluster tags and configuration files that have changed since the last `gnt-ha setup`. */
+/** Reports a difference between the configuration file and what is in force. */
 function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
   const answers = splitNodesByResponsiveness(master?.readiness).known;
 
@@ -313,11 +313,19 @@ function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
   if (drift) return warning(drift.text, [...drift.remedy, ...advise('To revert it', 'gnt-ha setup')]);
 
   const edited = formatNodeNames(answers.filter(({ isFileEdited }) => isFileEdited));
-  if (edited === '') return undefined;
+  if (edited !== '') {
+    return warning(
+      `the configuration file on ${edited} has changes that are not applied`,
+      advise('Make the changes in the file on the master, and run there', 'gnt-ha setup'),
+    );
+  }
+
+  const differences = newest?.notInForce ?? [];
+  if (differences.length === 0) return undefined;
 
   return warning(
-    `the configuration file on ${edited} has changes that are not applied`,
-    advise('Make the changes in the file on the master, and run there', 'gnt-ha setup'),
+    `the configuration file setup.yaml is not in force: ${formatTruncatedList(differences)}`,
+    advise('To apply the file', 'gnt-ha setup'),
   );
 }
 

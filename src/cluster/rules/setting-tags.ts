@@ -48,11 +48,23 @@ export function readSetting(tags: readonly string[], key: RowKey, nodeCount = 1)
   return row.type === 'number' ? Number(values[0]) : values[0];
 }
 
-/** Returns the cluster tags that store a setting's value, or no tags if the value is the default. */
+/**
+ * Returns the cluster tags that store a setting's value. A value that equals the default gets a tag too, so that
+ * it stays in force if a later version changes the default. Only a flag has no tag for its default.
+ */
 export function encodeSettingAsTags(key: SettingKey, value: SettingValue): readonly string[] {
   const row: Setting = ROWS[key];
-  if (value === undefined || value === row.default) return [];
-  return row.type === 'flag' ? [row.tag] : [value].flat().map((item) => `${row.tag}${item}`);
+  if (row.type === 'flag') return String(value) === String(row.tagged) ? [row.tag] : [];
+
+  const items = [value ?? []].flat().map(String);
+  return [...new Set(items)].filter((item) => isValidValue(row, item)).map((item) => `${row.tag}${item}`);
+}
+
+/** Whether a valid cluster tag gives the setting its value. */
+export function isSetByTag(tags: readonly string[], key: SettingKey): boolean {
+  return SETTINGS[key].type === 'flag'
+    ? tags.includes(SETTINGS[key].tag)
+    : listValues(tags, key, 1).length > 0;
 }
 
 /** Returns those of `tags` that belong to a setting, including those with an invalid value. */

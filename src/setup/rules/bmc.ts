@@ -3,6 +3,7 @@
 // and be powered off instead of the node. An address is therefore used only if an administrator has confirmed
 // it, or has configured a BMC network that contains it.
 
+import { createNetworkFilter, isIpAddress } from '../../env/ip-addresses.ts';
 import { talksToBmc } from '../../fencing/rules.ts';
 import {
   type ConfigMistake,
@@ -10,6 +11,7 @@ import {
   findMapKeyMatchingNodeName,
   toConfigMistake,
 } from './config-values.ts';
+import { parseAddress } from './device-addresses.ts';
 import type { HostReport } from './facts.ts';
 import { toFenceAgentName } from './fence-devices.ts';
 
@@ -48,16 +50,17 @@ export function proposeBmcAddresses(
   const used = [
     masterIp,
     ...nodes.flatMap(({ addresses, report }) => [...addresses, ...(report?.bmcAddresses ?? [])]),
-    ...Object.values(device.nodes ?? {}).map((address) => address.replace(/:\d+$/, '')),
+    ...Object.values(device.nodes ?? {}).map((address) => parseAddress(address).ip),
   ];
 
+  const isInNetwork = createNetworkFilter(device.network === undefined ? [] : [device.network]);
   const proposals: (BmcAddressProposal & { readonly doubt: string | undefined })[] = [];
   for (const { name: node, report } of nodes) {
     if (report === undefined || findMapKeyMatchingNodeName(device.nodes, node, names) !== undefined) continue;
 
     const [address = ''] = report.bmcAddresses;
     const doubt = findDoubt(report.bmcAddresses, used);
-    proposals.push({ node, address, isAccepted: isInNetwork(address, device.network), doubt });
+    proposals.push({ node, address, isAccepted: isInNetwork(address), doubt });
   }
 
   const refused = proposals.filter(({ doubt }) => doubt !== undefined);
@@ -74,11 +77,8 @@ export function proposeBmcAddresses(
 /** The reserved IPv4 ranges, such as loopback and multicast, in which no BMC can be (RFC 6890). */
 const RESERVED = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
 
-/** Matches an IPv4 address without leading zeros, which some programs read as octal. */
-const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?=\d)|$)){4}$/;
-
 function isUsable(address: string): boolean {
-  return IPV4.test(address) && !RESERVED.some((network) => isInNetwork(address, network));
+  return isIpAddress(address) && !address.includes(':') && !createNetworkFilter(RESERVED)(address);
 }
 
 /**
@@ -93,13 +93,6 @@ function findDoubt(reported: readonly string[], used: readonly string[]): string
 
   const isShared = used.filter((address) => address === reported[0]).length > 1;
   return isShared ? `${reported[0]} is also the address of a node or of another BMC` : undefined;
-}
-
-function isInNetwork(address: string, network: string | undefined): boolean {
-  const [base, bits] = network?.split('/') ?? [];
-  const prefixOf = (ip: string): number =>
-    ip.split('.').reduce((sum, octet) => sum * 256 + Number(octet), 0) >>> (32 - Number(bits));
-  return base !== undefined && prefixOf(address) === prefixOf(base);
 }
 
 /** Returns the /24 network that contains all proposed addresses, or undefined if there is none. */

@@ -18,6 +18,9 @@ const ANY_TEXT = text(/^.+$/, 'one line of text');
 
 const PATH = text(/^\/.+$/, 'an absolute path');
 
+/** The value of `repairs.policy` that asks for no policy. No tag stores it. */
+export const NO_REPAIR_POLICY = 'none';
+
 /**
  * The validation rules of the configuration file, except for fence devices. Nested keys are joined by dots.
  */
@@ -26,6 +29,11 @@ export const CONFIG_KEYS = {
   // If the file omits `mode`, the current mode stays. With a default value, a file deployed by Ansible could
   // re-enable automatic failover after an administrator has switched it off.
   mode: { ...SETTINGS.mode, unset: 'unchanged; armed in a new cluster' },
+  'repairs.policy': {
+    ...SETTINGS['repairs.policy'],
+    values: [NO_REPAIR_POLICY, ...SETTINGS['repairs.policy'].values],
+    unset: 'none; the first arming writes failover',
+  },
   'fencing.watchdog': {
     type: 'choice',
     values: ['true', 'false'],

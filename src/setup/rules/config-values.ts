@@ -1,6 +1,7 @@
 // The parsed content of the configuration file, and the validation that involves more than one key.
 
 import type { Failure } from '../../env/attempt.ts';
+import { isIpAddressOrNetwork } from '../../env/ip-addresses.ts';
 import { findWhyDevicesAreUnsafeToQuery, isNonSecretOption } from '../../fencing/rules.ts';
 import { resolveName } from '../../ganeti/names.ts';
 import {
@@ -10,6 +11,7 @@ import {
   toFenceDeviceConfigKey,
   VALIDATION_RULE_BY_CONFIG_KEY,
 } from './config-schema.ts';
+import { findBmcAddressMistake, findHostMistake, findPowerCordsMistake } from './device-addresses.ts';
 
 /** A map in the configuration file, from the name of a node or an option to its value. */
 export type ConfigStringMap = Readonly<Record<string, string>>;
@@ -112,12 +114,22 @@ export function normalizeNodeNameInKey(
   return `${group}.${spelling}`;
 }
 
-/** Returns the first setting of a fence device that is unsafe or would have no effect. */
-export function findFenceDeviceConfigMistake(
+/** The last part of each key. Indented too far, such a key would pass for a node that is still to be added. */
+const KEY_NAMES = new Set([...VALIDATION_RULE_BY_CONFIG_KEY.keys()].map((key) => key.split('.').at(-1)));
+
+/** Returns the first setting that has a valid form, but is unsafe or would have no effect. */
+export function findConfigMistake(
   entries: ConfigFileValues,
   nodes: readonly string[],
 ): ConfigMistake | undefined {
+  const wrongHost = findHostMistake(entries['corosync.qdevice'] ?? 'none');
+  if (wrongHost !== undefined) return toConfigMistake(wrongHost, 'corosync.qdevice');
+
   for (const { device, map, node, key } of listPerNodeFenceSettings(entries)) {
+    if (KEY_NAMES.has(node) && resolveName(node, nodes) === undefined) {
+      return toConfigMistake(`${node} is not a node, but a key. Check its indentation`, key);
+    }
+
     const first = findMapKeyMatchingNodeName(device[map], node, nodes);
     if (first !== node) return toConfigMistake(`${node} and ${first} are the same node`, key);
 
@@ -129,12 +141,6 @@ export function findFenceDeviceConfigMistake(
 
   return entries.devices.map(checkDevice).find((found) => found !== undefined);
 }
-
-/**
- * The valid forms of a node's address: ADDRESS for the primary fence device, and one or more ADDRESS/PLUG
- * joined by `+` for the fallback device.
- */
-const ADDRESS_FORMS = [/^[^/]+$/, /^[^/+]+\/[^+]+(?:\+[^/+]+\/[^+]+)*$/];
 
 function checkDevice(device: FenceDeviceSettings, index: number): ConfigMistake | undefined {
   if (device.agent === undefined) {
@@ -149,13 +155,14 @@ function checkDevice(device: FenceDeviceSettings, index: number): ConfigMistake 
     return toConfigMistake('only the first device can have this key', toFenceDeviceConfigKey(index, unused));
   }
 
+  if (device.network !== undefined && !isIpAddressOrNetwork(device.network)) {
+    const message = 'must have four numbers up to 255, without leading zeros, as in 10.0.9.0/24';
+    return toConfigMistake(message, toFenceDeviceConfigKey(index, 'network'));
+  }
+
   for (const [node, address] of Object.entries(device.nodes ?? {})) {
-    if (!ADDRESS_FORMS[index]?.test(address)) {
-      return toConfigMistake(
-        `must be ADDRESS[:PORT]${index > 0 ? '/PLUG' : ''}`,
-        toFenceDeviceConfigKey(index, 'nodes', node),
-      );
-    }
+    const mistake = index === 0 ? findBmcAddressMistake(address) : findPowerCordsMistake(address);
+    if (mistake !== undefined) return toConfigMistake(mistake, toFenceDeviceConfigKey(index, 'nodes', node));
   }
 
   return checkOptions(device, index);
@@ -166,6 +173,9 @@ function checkOptions(device: FenceDeviceSettings, index: number): ConfigMistake
     const key = toFenceDeviceConfigKey(index, 'options', name);
     const danger = findWhyDevicesAreUnsafeToQuery([{ node: '', agent: '', options: { [name]: value } }]);
     if (danger !== undefined) return toConfigMistake(danger, key);
+
+    const wrongHost = ['ip', 'ipaddr'].includes(name) ? findHostMistake(value) : undefined;
+    if (wrongHost !== undefined) return toConfigMistake(wrongHost, key);
 
     // Secrets must stay out of the configuration file. Fence agents have too many secret options to list, so
     // reject every option that is not known to be free of secrets.

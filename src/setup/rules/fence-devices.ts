@@ -21,6 +21,7 @@ import { isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
 import type { XmlElement } from '../../pacemaker/xml.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { readManagedFenceDevices, toFenceDeviceId, usesFenceDevices } from '../cib.ts';
+import { completeAgentOptions } from './agent-options.ts';
 import { toFenceDeviceConfigKey } from './config-schema.ts';
 import {
   type ConfigFileValues,
@@ -31,8 +32,9 @@ import {
   toConfigMistake,
 } from './config-values.ts';
 import { planCorosyncConf } from './corosync.ts';
+import { parseAddress } from './device-addresses.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { parseOptionsFile } from './options-file.ts';
+import { hideSecretValues, parseOptionsFile } from './options-file.ts';
 import { isConfiguredAsRemote, isNameOfNode, toPacemakerName } from './remote.ts';
 import type { DistributedFiles } from './shared-files.ts';
 import { hasQuorumDevice } from './watchdog.ts';
@@ -65,12 +67,6 @@ export const DEVICE_SECRET_FILES = [
 /** Returns the program name of a device's fence agent, such as `fence_ipmilan`. */
 export function toFenceAgentName({ agent = '' }: FenceDeviceSettings): string {
   return agent === 'ganeti-oob' ? 'fence_ganeti' : agent.replace(/^(?!fence_)/, 'fence_');
-}
-
-/** Parses ADDRESS or ADDRESS:PORT into agent options. An IPv6 address has several colons, and no port. */
-function parseAddress(address: string): ConfigStringMap {
-  const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
-  return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
 }
 
 /** Formats a device's `ip` and `ipport` options as ADDRESS or ADDRESS:PORT. */
@@ -174,9 +170,8 @@ function listOnline({
 function findValue(
   pairs: ConfigStringMap | undefined,
   node: string,
-  { nodes }: SetupFacts,
+  names: readonly string[],
 ): string | undefined {
-  const names = nodes.map(({ name }) => name);
   return pairs?.[findMapKeyMatchingNodeName(pairs, node, names) ?? ''];
 }
 
@@ -202,11 +197,12 @@ export function planFenceDeviceResources(
   const entry = entries.devices[index];
   if (entry === undefined) return EMPTY_FENCE_DEVICE_PLAN;
 
-  const secretOptions = parseOptionsFile(copies.get(DEVICE_SECRET_FILES[index].options)?.content).value ?? {};
-  const error = findAgentMistake(entry, index) ?? findOptionMistake(entry, index, secretOptions);
+  const error =
+    findAgentMistake(entry, index) ?? findOptionMistake(entry, index, readOptionsFile(copies, index));
   if (error !== undefined) return error;
 
-  const lacking = listOnline(facts).filter(({ name }) => !findValue(entry.nodes, name, facts));
+  const names = facts.nodes.map(({ name }) => name);
+  const lacking = listOnline(facts).filter(({ name }) => !findValue(entry.nodes, name, names));
   const needsAddresses = index > 0 || entry.nodes !== undefined || entry['node-password-files'] !== undefined;
   if (lacking.length > 0 && needsAddresses) {
     const advice = lacking.map(({ name }) => adviseAddress(index, name)).join(' ');
@@ -216,23 +212,45 @@ export function planFenceDeviceResources(
     );
   }
 
-  const devices = listOnline(facts).flatMap(({ name, pacemakerName }) => {
-    const targets = (findValue(entry.nodes, name, facts) ?? '').split('+');
-    const username = findValue(entry['node-users'], name, facts) ?? entry.user;
-    const delay = index === 0 ? planHeadStart(facts, name, present) : undefined;
-
-    return targets.map((target, position) => {
-      const options = buildOptions({ entry, index, copies, secretOptions }, target, username);
-      const device = {
-        node: pacemakerName,
-        agent: toFenceAgentName(entry),
-        options: { ...delay, ...options },
-      };
-      return index === 0 ? device : { ...device, cord: position + 1 };
-    });
+  const devices = listOnline(facts).flatMap((node) => {
+    const delay = index === 0 ? planHeadStart(facts, node.name, present) : undefined;
+    return buildFenceDevicesOfNode({ entries, copies }, index, node, names).map((device) => ({
+      ...device,
+      options: { ...delay, ...device.options },
+    }));
   });
 
   return { kind: 'planned', devices };
+}
+
+/**
+ * Builds the devices that one item of `fencing.devices` describes for a node.
+ *
+ * @param names The names of all nodes in Ganeti.
+ */
+export function buildFenceDevicesOfNode(
+  { entries, copies }: DeviceInput,
+  index: 0 | 1,
+  { name, pacemakerName }: { readonly name: string; readonly pacemakerName: string },
+  names: readonly string[],
+): readonly FenceDevice[] {
+  const entry = entries.devices[index];
+  if (entry === undefined) return [];
+
+  const template = { entry, index, copies, secretOptions: readOptionsFile(copies, index) };
+  const targets = (findValue(entry.nodes, name, names) ?? '').split('+');
+  const username = findValue(entry['node-users'], name, names) ?? entry.user;
+
+  return targets.map((target, position) => {
+    const options = buildOptions(template, target, username);
+    const device = { node: pacemakerName, agent: toFenceAgentName(entry), options };
+    return index === 0 ? device : { ...device, cord: position + 1 };
+  });
+}
+
+/** Returns the options in the `options-file` of one item of `fencing.devices`. */
+export function readOptionsFile(copies: DistributedFiles, index: 0 | 1): ConfigStringMap {
+  return parseOptionsFile(copies.get(DEVICE_SECRET_FILES[index].options)?.content).value ?? {};
 }
 
 /** One item of `fencing.devices`, with its secrets. */
@@ -252,10 +270,8 @@ function buildOptions(
   const agent = toFenceAgentName(entry);
   const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
 
-  const options: Record<string, string> = {};
-  if (agent === 'fence_ipmilan') options.lanplus = '1';
-  if (username) options.username = username;
-  Object.assign(options, secretOptions, entry.options);
+  const typed = { ...(username && { username }), ...hideSecretValues(secretOptions), ...entry.options };
+  const options = { ...completeAgentOptions(agent, typed) };
   if (address) Object.assign(options, parseAddress(address));
   if (plug) options.plug = plug;
 

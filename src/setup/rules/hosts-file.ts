@@ -9,6 +9,7 @@ import {
   SETUP_LINE_MARKER,
 } from '../../cluster/rules/hosts-file.ts';
 import { formatTruncatedList } from '../../env/format.ts';
+import { isIpAddress } from '../../env/ip-addresses.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { buildLineEditCommand } from './line-edits.ts';
 import { planCommandOnNodes } from './remote.ts';
@@ -117,7 +118,7 @@ function listWanted({ nodes, clusterName, masterIp }: SetupFacts): readonly Host
 
   // Validate every address and name, because they become part of a shell command.
   return [...nodeLines, { address: masterIp, names: [clusterName] }].filter(
-    ({ address, names }) => /^[\da-f.:]+$/.test(address) && names.every(isHostName),
+    ({ address, names }) => isIpAddress(address) && names.every(isHostName),
   );
 }
 

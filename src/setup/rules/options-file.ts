@@ -1,6 +1,7 @@
 // Parses the `options-file` of a fence device, which holds its secret options.
 
 import { failure, type Result } from '../../env/attempt.ts';
+import { CIBSECRET_PLACEHOLDER, isNonSecretOption } from '../../fencing/rules.ts';
 import type { ConfigStringMap } from './config-values.ts';
 
 /** Pacemaker 2.1.5 and 3.0.0 read no more of a secret's file (lib/common/cib_secrets.c, MAX_VALUE_LEN). */
@@ -28,6 +29,17 @@ export function parseOptionsFile(text = ''): Result<ConfigStringMap> {
   if (options.size === 0) return failure('has no line of the form NAME=VALUE');
   if (options.size > MAX_OPTIONS) return failure(`has more than ${MAX_OPTIONS} options`);
   return { kind: 'ok', value: Object.fromEntries(options) };
+}
+
+/**
+ * Returns the options of an `options-file` as Pacemaker's configuration has them. Those that hold no secret
+ * keep their value, because Pacemaker and our checks read some of them there, such as `ipport`.
+ */
+export function hideSecretValues(options: ConfigStringMap): ConfigStringMap {
+  const isPlain = (name: string): boolean => isNonSecretOption(name) && !['username', 'login'].includes(name);
+  return Object.fromEntries(
+    Object.entries(options).map(([name, value]) => [name, isPlain(name) ? value : CIBSECRET_PLACEHOLDER]),
+  );
 }
 
 function findValueMistake(value: string): string | undefined {

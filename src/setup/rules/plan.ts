@@ -1,6 +1,6 @@
 // Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
-import { DOCS_DIR } from '../../env/paths.ts';
+import { CIB_SECRETS_DIR, DOCS_DIR } from '../../env/paths.ts';
 import { redactCibSecrets } from '../../fencing/rules.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import {
@@ -373,7 +373,7 @@ export function buildLeaveClusterCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
     ? 'for unit in sbd corosync-qdevice; do systemctl disable $unit 2>/dev/null; done; systemctl disable --now pacemaker corosync'
     : buildClusterStopCommand(false);
-  return `${stop} && rm -f ${COROSYNC_CONF_FILE} ${COROSYNC_KEY_FILE} ${REMOTE_KEY_FILE} ${QDEVICE_CA_FILE} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
+  return `${stop} && rm -f ${COROSYNC_CONF_FILE} ${COROSYNC_KEY_FILE} ${REMOTE_KEY_FILE} ${QDEVICE_CA_FILE} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib* ${CIB_SECRETS_DIR}/fence-*/* ${CIB_SECRETS_DIR}/fence2-*/*`;
 }
 
 interface MembersPlan {

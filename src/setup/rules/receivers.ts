@@ -38,6 +38,11 @@ interface ReceiverScript {
   readonly content: string;
 }
 
+/** Returns the file name of the script that notifies a target. */
+export function nameReceiverScript({ target, hash }: ReceiverTarget): string {
+  return `setup-${MAIL.test(target) ? 'mail' : 'webhook'}-${hash.slice(0, 8)}`;
+}
+
 function toReceiver({ target, hash }: ReceiverTarget): ReceiverScript {
   const address = MAIL.exec(target)?.[1];
   const kind = address === undefined ? 'webhook' : 'mail';
@@ -45,7 +50,7 @@ function toReceiver({ target, hash }: ReceiverTarget): ReceiverScript {
   const variable = address === undefined ? `URL='${target}'` : `TO='${address}'`;
 
   return {
-    name: `setup-${kind}-${hash.slice(0, 8)}`,
+    name: nameReceiverScript({ target, hash }),
     label: address ?? `the webhook at ${WEBHOOK.exec(target)?.[1]}`,
     content: `#!/bin/sh\n# Written by gnt-ha setup.\n${variable} exec ${SHIPPED_DIR}/${kind}\n`,
   };

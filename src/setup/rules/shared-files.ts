@@ -3,6 +3,7 @@
 
 import { failure, type Result } from '../../env/attempt.ts';
 import { formatTruncatedList } from '../../env/format.ts';
+import { formatStored } from '../../env/formats.ts';
 import {
   BMC_PASSWORD_FILE,
   LAST_APPLIED_SETUP_FILE,
@@ -66,7 +67,12 @@ export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> 
 export function buildSetupRunRecord(
   before: SetupRecord | undefined,
   copies: Iterable<readonly [path: string, copy: Omit<DistributedFile, 'content'>]>,
-  { optionNames, tags }: Pick<SetupRecord, 'optionNames' | 'tags'>,
+  {
+    optionNames,
+    tags,
+    wasArmed,
+    hasDefaultPolicy,
+  }: Pick<SetupRecord, 'optionNames' | 'tags' | 'wasArmed' | 'hasDefaultPolicy'>,
   { nowMs, cluster }: { readonly nowMs: number; readonly cluster: string },
 ): SetupRecord {
   const described = [...copies].map(([path, { source, hash }]) => [path, { source, hash }] as const);
@@ -76,6 +82,8 @@ export function buildSetupRunRecord(
     copies: Object.fromEntries(described.toSorted(([a], [b]) => a.localeCompare(b))),
     optionNames: [...new Set([...(before?.optionNames ?? []), ...optionNames])].toSorted(),
     tags,
+    wasArmed,
+    hasDefaultPolicy,
   };
   if (JSON.stringify(record) === JSON.stringify(before)) return record;
 
@@ -98,10 +106,8 @@ export function planFileDistribution(
   remote: readonly SetupNode[],
 ): SetupStepsWithSummary {
   // Remote nodes never fence, so they keep no secret of a fence device.
-  const isWithheld = (node: SetupNode, path: string): boolean =>
-    (remote.includes(node) || isConfiguredAsRemote(facts, node)) &&
-    path !== SETUP_YAML_FILE &&
-    !path.startsWith(WEBHOOK_FILE_PREFIX);
+  const isRemote = (node: SetupNode): boolean => remote.includes(node) || isConfiguredAsRemote(facts, node);
+  const isWithheld = (node: SetupNode, path: string): boolean => isRemote(node) && isForFencing(path);
 
   const steps = [...copies].flatMap(([path, { content, hash }]) =>
     shareFile(facts, path, content, (node) => node.report?.copies[path] !== hash && !isWithheld(node, path)),
@@ -120,11 +126,42 @@ export function planFileDistribution(
   // sees the files as changed, and applies them again.
   if (record !== undefined) {
     const recordText = JSON.stringify(record);
-    const isBehind = ({ report }: SetupNode): boolean => JSON.stringify(report?.record) !== recordText;
-    steps.push(...shareFile(facts, LAST_APPLIED_SETUP_FILE, recordText, isBehind));
+    const isBehind = (node: SetupNode): boolean =>
+      !isRemote(node) && JSON.stringify(node.report?.record) !== recordText;
+    steps.push(...shareFile(facts, LAST_APPLIED_SETUP_FILE, formatStored('setup', record), isBehind));
+    steps.push(...planRecordOfRemoteNodes(facts.nodes.filter(isRemote), record));
   }
 
   return { steps, outline: steps.length === 0 ? [] : outlineCopies(facts, copies) };
+}
+
+function isForFencing(path: string): boolean {
+  return path !== SETUP_YAML_FILE && !path.startsWith(WEBHOOK_FILE_PREFIX);
+}
+
+/**
+ * Plans the step that gives remote nodes the record without the hashes of the secrets that they do not have.
+ * The short password of a BMC is easy to find from its hash. Backups of older records have such hashes too.
+ */
+function planRecordOfRemoteNodes(remote: readonly SetupNode[], record: SetupRecord): readonly SetupStep[] {
+  const copies = Object.fromEntries(Object.entries(record.copies).filter(([path]) => !isForFencing(path)));
+  const stripped = { ...record, copies };
+  const behind = remote.filter(
+    ({ report }) => report !== undefined && JSON.stringify(report.record) !== JSON.stringify(stripped),
+  );
+
+  const command = [
+    `file=${LAST_APPLIED_SETUP_FILE}`,
+    'mkdir -p "$(dirname "$file")"',
+    'umask 077',
+    'cat >"$file.new"',
+    'rm -f "$file".kept-*',
+    'mv "$file.new" "$file"',
+  ].join(' && ');
+  return planCommandOnNodes(`copy ${LAST_APPLIED_SETUP_FILE}`, behind, command).map((step) => ({
+    ...step,
+    input: formatStored('setup', stripped),
+  }));
 }
 
 /**

@@ -3,6 +3,7 @@
 import {
   encodeSettingAsTags,
   filterTagsOfSetting,
+  isSetByTag,
   readSetting,
   SETTING_KEYS,
 } from '../../cluster/rules/setting-tags.ts';
@@ -26,12 +27,7 @@ export function listClusterTagsForConfigFile(
   present: readonly string[],
 ): readonly string[] {
   const values = { mode: readSetting(present, 'mode'), ...entries };
-  const nonDefaultKeys = SETTING_KEYS.filter((key) => {
-    const rule: Setting = SETTINGS[key];
-    return values[key] !== String(rule.default);
-  });
-
-  return nonDefaultKeys.flatMap((key) => [...new Set(encodeSettingAsTags(key, values[key]))]);
+  return SETTING_KEYS.flatMap((key) => encodeSettingAsTags(key, values[key]));
 }
 
 /**
@@ -46,7 +42,7 @@ export function planSettingsImportFromTags(
 
   for (const key of SETTING_KEYS) {
     const value = readSetting(present, key);
-    if (key in entries || encodeSettingAsTags(key, value).length === 0) continue;
+    if (key in entries || !isSetByTag(present, key)) continue;
 
     edits[key] = typeof value === 'object' ? value : String(value);
   }
@@ -62,6 +58,8 @@ function describeChange(key: SettingKey, present: readonly string[], wanted: rea
 
   const from = describeValue(present);
   const to = describeValue(wanted);
+  const isNewlyStored = isSetByTag(wanted, key) && !isSetByTag(present, key);
+  if (from === to && isNewlyStored) return `keep ${key} at ${to}, also if its default changes`;
   if (from === to) return `remove the tags of ${key} that have no effect`;
 
   const warning = DANGERS[`${key}=${to}`] ?? '';

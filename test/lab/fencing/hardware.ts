@@ -40,6 +40,33 @@ export async function addPowerStrips(lab: Lab): Promise<string> {
 export const REDFISH_PACKAGE =
   '?or(?exact-name(fence-agents-redfish),?narrow(?exact-name(fence-agents),?version(^4.12)))';
 
+/** The apt pattern for the agent of APC's power strips. See `REDFISH_PACKAGE`. */
+export const APC_PACKAGE = REDFISH_PACKAGE.replace('redfish', 'apc');
+
+/** Starts on h1 a stand-in for a power strip with ssh, and returns its options for `gnt-ha setup`. */
+export async function addApcStrip(lab: Lab): Promise<string> {
+  await runWithFile(lab, 'cd /usr/local/bin && cat >apc-shell && chmod 755 apc-shell', 'apc-shell');
+  const address = hostAddress('h1');
+  const steps = [
+    'useradd -m -s /usr/local/bin/apc-shell apc',
+    'echo apc:strip-secret | chpasswd',
+    'echo strip-secret >/root/strip',
+    'systemd-run /usr/sbin/sshd -D -f /dev/null -p 2222 -o PidFile=none',
+  ];
+  await lab.exec('h1', steps.join(' && '));
+  await lab.waitFor('the power strip', () => lab.exec('h1', `</dev/tcp/${address}/2222`), 20_000);
+
+  const plugs = lab.hosts.map((host) => `nodes.${host}=${address}:2222/${hostNumber(host)}`);
+  return ['agent=apc', 'user=apc', 'password-file=/root/strip', ...plugs]
+    .map((pair) => `--set fencing.devices.1.${pair}`)
+    .join(' ');
+}
+
+/** Installs `fence_token`, an agent that works only with a secret option. */
+export async function addTokenAgent(lab: Lab): Promise<void> {
+  await runWithFile(lab, 'cd /usr/sbin && cat >fence_token && chmod 755 fence_token', 'fence_token');
+}
+
 /** Returns the address of a host's Redfish stand-in. All stand-ins run on h1, so they cannot fence h1. */
 export function redfishAddress(host: string): string {
   return `${hostAddress('h1')}:${8440 + hostNumber(host)}`;

@@ -12,6 +12,7 @@ import { FAULT_REPORTS_HOOK_NAME, storeAndReturnFaultReports } from '../../../sr
 import { handleGuestsHookRequest } from '../../../src/instances/node-hook.ts';
 import { FENCING_REASON_HOOK } from '../../../src/report/fencing-reason.ts';
 import { handleLogbookSyncRequest, LOGBOOK_SYNC_HOOK } from '../../../src/report/logbook.ts';
+import { compareConfigFileWithCluster } from '../../../src/setup/settings-in-force.ts';
 import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
@@ -145,7 +146,12 @@ function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<un
       pid: 1_000_000 + Math.floor(world.clock.now()),
       run: async (env) => {
         if (!isSurvey) {
-          return resolve(await reportFailoverReadiness(withCephProbe(ganeti, to, env), 'simulated'));
+          return resolve(
+            await reportFailoverReadiness(withCephProbe(ganeti, to, env), {
+              version: 'simulated',
+              compareConfigFileWithCluster,
+            }),
+          );
         }
         await env.clock.sleep(surveyMs ?? 0);
         resolve(answerEquipment(ganeti, to, request.paths));

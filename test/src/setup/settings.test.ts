@@ -47,6 +47,8 @@ fencing:
 notifications:
   receivers:
     - mailto:ops@example.org
+repairs:
+  policy: failover
 `,
     );
     for (const line of ['', FIRST_LINE, '--nodes-only']) assert.deepEqual((await site.setUp(line)).steps, []);
@@ -57,7 +59,10 @@ notifications:
     site.write('h1', SETUP_YAML_FILE, BY_HAND);
     await site.setUp('--user root --bmc h1=c1,h2=c2 --set corosync.token=4000');
     const wanted = BY_HAND.replace('admin', 'root').replace('b1', 'c1').replace('b2', 'c2');
-    assert.equal(site.read('h2', SETUP_YAML_FILE), `${wanted}corosync:\n  token: 4000\n`);
+    assert.equal(
+      site.read('h2', SETUP_YAML_FILE),
+      `${wanted}corosync:\n  token: 4000\nrepairs:\n  policy: failover\n`,
+    );
   });
 
   it('loses an entry or a pair by an empty value', async (t) => {
@@ -81,10 +86,15 @@ notifications:
 
   it('keeps each byte that a tool has written, and only goes to nodes that have another one', async (t) => {
     const site = new Site(t);
-    const text = '---\nfencing:\n    watchdog:    false\nbalance: {enabled: True}';
+    const text = '---\nfencing:\n    watchdog:    false\nbalance: {enabled: True}\nrepairs: {policy: none}';
     for (const host of ['h1', 'h2']) site.write(host, SETUP_YAML_FILE, text);
     const { steps, entries } = await site.setUp('--set fencing.watchdog=false');
-    assert.deepEqual(entries, { devices: [], 'fencing.watchdog': 'false', 'balance.enabled': 'true' });
+    assert.deepEqual(entries, {
+      devices: [],
+      'fencing.watchdog': 'false',
+      'balance.enabled': 'true',
+      'repairs.policy': 'none',
+    });
     assert.deepEqual(steps[0], {
       text: `copy ${SETUP_YAML_FILE}`,
       nodes: ['h3.lab.test'],
@@ -331,6 +341,19 @@ describe('a remote node', () => {
     assert.deepEqual([listSecrets(site, 'h2'), listSecrets(site, 'h3')], [SECRETS, []]);
     assert.equal(site.read('h3', SETUP_YAML_FILE), site.read('h1', SETUP_YAML_FILE));
     assert.deepEqual((await site.setUp()).steps, []);
+  });
+
+  it('gets no hash of those secrets, and loses the hashes that version 0.2.0 has stored there', async (t) => {
+    const site = new Site(t);
+    await setUpWithSecrets(site);
+    site.write('h3', `${LAST_APPLIED_SETUP_FILE}.kept-1`, site.read('h3', LAST_APPLIED_SETUP_FILE) ?? '');
+    site.remote = ['h3'];
+    await site.setUp();
+
+    const listHashed = (host: string) =>
+      Object.keys(JSON.parse(site.read(host, LAST_APPLIED_SETUP_FILE) ?? '').copies);
+    assert.deepEqual([listHashed('h2').length, listHashed('h3')], [4, [SETUP_YAML_FILE]]);
+    assert.equal(site.read('h3', `${LAST_APPLIED_SETUP_FILE}.kept-1`), undefined);
   });
 
   it('loses the secrets that it had as a member', async (t) => {

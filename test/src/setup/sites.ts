@@ -14,7 +14,7 @@ import {
 import type { Command, CommandOutcome, Env, Files } from '../../../src/env/env.ts';
 import { createRealFiles } from '../../../src/env/real.ts';
 import { collectLocalHostReport } from '../../../src/setup/observe.ts';
-import type { SetupFacts, SetupStep } from '../../../src/setup/rules/facts.ts';
+import type { HostReport, SetupFacts, SetupStep } from '../../../src/setup/rules/facts.ts';
 import { planFileDistribution } from '../../../src/setup/rules/shared-files.ts';
 import { loadSettings, type SetupSettings } from '../../../src/setup/settings.ts';
 import { facts } from './rules/hosts.ts';
@@ -30,6 +30,10 @@ export class Site {
   /** Setup makes these nodes remote nodes. */
   remote: readonly string[] = [];
   tags: readonly string[] = [];
+  /** What each node reports besides its files. */
+  report: Partial<HostReport> = {};
+  /** The output of programs, by their name. */
+  outputs: Readonly<Record<string, string>> = {};
   readonly #folder = mkdtempSync(join(tmpdir(), 'ganeti-ha-site-'));
 
   constructor(t: TestContext) {
@@ -67,17 +71,22 @@ export class Site {
   }
 
   /** A real shell, with the paths of that node. */
-  #shell(node: string, line: string): string {
+  shell(node: string, line: string, input = ''): string {
     const root = join(this.#folder, node.split('.')[0] ?? '');
-    return execFileSync('sh', ['-c', line.replaceAll('/etc/', `${root}/etc/`)], { encoding: 'utf8' });
+    return execFileSync('sh', ['-c', line.replaceAll(/\/etc\/|\/var\/lib\//g, `${root}$&`)], {
+      encoding: 'utf8',
+      input,
+    });
   }
 
-  /** Its clock stands still, and ssh is its only program. */
+  /** Its clock stands still, and ssh is its only real program. */
   #envOf(host: string): Env {
     const run = async ({ program, args }: Command): Promise<CommandOutcome> => {
+      const output = this.outputs[program];
+      if (output !== undefined) return { kind: 'exited', code: 0, stdout: output, stderr: '', durationMs: 1 };
       if (program !== 'ssh') return { kind: 'not-found', program };
       const [node = ''] = /h\d\.lab\.test/.exec(args.join()) ?? [];
-      const stdout = `Welcome${this.#shell(node, args.at(-1) ?? '')}`;
+      const stdout = `Welcome${this.shell(node, args.at(-1) ?? '')}`;
       return { kind: 'exited', code: 0, stdout, stderr: '', durationMs: 1 };
     };
     const clock = { now: () => 1_000, monotonic: () => 0 };
@@ -92,7 +101,7 @@ export class Site {
         host,
         this.down.includes(host)
           ? undefined
-          : { ...(await collectLocalHostReport(this.#envOf(host), '1')), members },
+          : { ...(await collectLocalHostReport(this.#envOf(host), '1')), members, ...this.report },
       ]);
     return {
       ...facts(Object.fromEntries(await Promise.all(reports))),
@@ -125,15 +134,15 @@ export class Site {
     const observed = await this.observe();
     const remote = observed.nodes.filter(({ report }) => this.remote.includes(report?.hostname ?? ''));
     const plan = planFileDistribution(observed, settings, settings.entries.devices.length > 0, remote);
-    for (const step of plan.steps) this.#carryOut(step);
+    for (const step of plan.steps) this.carryOut(step);
     return { ...settings, ...plan };
   }
 
-  #carryOut(step: SetupStep): void {
+  carryOut(step: SetupStep): void {
     const { master } = this;
     if ('file' in step) this.#filesOf(master).write(step.file, step.content, step.isSecret ? 0o600 : 0o644);
     for (const node of 'nodes' in step ? step.nodes : []) {
-      if ('command' in step) this.#shell(node, step.command);
+      if ('command' in step) this.shell(node, step.command, step.input);
       if ('copy' in step) {
         this.#filesOf(node).write(
           step.copy,

@@ -1006,6 +1006,22 @@ describe('the check of a cluster', () => {
     assert.match(results.find(({ status }) => status === 'warning')?.text ?? '', /file on b has changes/);
   });
 
+  it('warns of a value in the file that is not in force, and advises applying the file', () => {
+    const notInForce = ['nodes.on-shutdown is migrate instead of stay'];
+    const readiness = answersOf((node) => ({
+      ...readinessOf(node),
+      setupTags: [...HEALTHY.snapshot.ssconf.clusterTags],
+      notInForce,
+    }));
+    const { results } = evaluateChecks({ ...HEALTHY, ...master({ readiness }) });
+    const { text = '', remedy = [] } = results.find(({ status }) => status === 'warning') ?? {};
+    assert.match(
+      text,
+      /configuration file setup.yaml is not in force: nodes.on-shutdown is migrate instead of stay/,
+    );
+    assert.match(formatRemedy(remedy), /gnt-ha setup$/);
+  });
+
   it('warns of a tag that differs from the newest setup, and not from one that a node has kept', () => {
     const answerWith = (newest: string[], older: string[]) => {
       const readiness = answersOf((node) => ({

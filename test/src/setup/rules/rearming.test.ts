@@ -49,7 +49,7 @@ describe('an unattended setup', () => {
 
   it('leaves repairs off until an option switches them on', async (t) => {
     const site = new Site(t);
-    assert.deepEqual((await site.setUp(`--yes ${FIRST_LINE}`)).record?.tags, []);
+    assert.deepEqual((await site.setUp(`--yes ${FIRST_LINE} --autorepair none`)).record?.tags, []);
     site.tags = ['ocf:repair:off'];
 
     assert.deepEqual((await site.setUp('--yes')).record?.tags, site.tags);

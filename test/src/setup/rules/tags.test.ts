@@ -17,7 +17,7 @@ const WITHOUT_KEY = [
   'htools:iextags:a',
 ];
 
-it('a setting gets a tag only if it differs from its default', () => {
+it('an explicit value gets a tag even if it is the default, except for a flag', () => {
   const values = {
     'repairs.enabled': 'false',
     'balance.enabled': 'false',
@@ -25,6 +25,7 @@ it('a setting gets a tag only if it differs from its default', () => {
     'web.port': '0',
   };
   assert.deepEqual(listClusterTagsForConfigFile({ ...values, devices: [] }, []), [
+    'ocf:node-offline:cooldown:600',
     'ocf:repair:off',
     'ocf:web:port:0',
   ]);
