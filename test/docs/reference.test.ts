@@ -90,7 +90,7 @@ it('the simulation file in the README and in the guide is the one that a scenari
 
 /** The paths in /etc that the code names, but never changes. */
 const ONLY_READ =
-  /^\/etc\/(ceph|default$|fstab|ganeti\/scripts|init\.d|ld\.so|modules|nsswitch|passwd|services|systemd\/system)/;
+  /^\/etc\/(ceph|cron(tab|\.\w+)$|default$|fstab|ganeti\/scripts|init\.d|ld\.so|modules|nsswitch|passwd|services|systemd\/system)/;
 
 describe('docs/reference/files.md', () => {
   it('names each path in /etc that the code or the package changes, or its directory', () => {
