@@ -1,6 +1,7 @@
 // How `gnt-ha setup` offers access to the status page, which at first answers only the nodes.
 
 import { createNetworkFilter, isIpAddress, normalizePeerAddress } from '../env/ip-addresses.ts';
+import { shell } from '../env/quote.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { listAllowedClients } from '../monitoring/http-clients.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
@@ -47,7 +48,7 @@ export function adviseOnWebAccess(context: SetupContext, entries: ConfigFileValu
 
   const remedy = advise(
     'To allow an address or a network, run',
-    `gnt-ha setup --set web.allow+=${findRefusedSshClient(context) ?? 'NETWORK'}`,
+    shell`gnt-ha setup --set web.allow+=${findRefusedSshClient(context) ?? 'NETWORK'}`,
   );
   context.io.print(`${formatWithRemedy('The status page and the metrics answer only the nodes', remedy)}\n`);
 }

@@ -6,6 +6,7 @@ import { createServer, type Socket } from 'node:net';
 import { setPriority } from 'node:os';
 import { createInterface } from 'node:readline';
 import { createNetworkFilter, normalizePeerAddress } from './ip-addresses.ts';
+import { shell } from './quote.ts';
 
 /** A response that the daemon supplies for one path. */
 export interface HttpAnswer {
@@ -198,7 +199,7 @@ function encodeText(status: number, text: string): Encoded {
 
 /** Returns the only answer that a stranger gets. It depends on nothing but the stranger's own address. */
 function refuseStranger(address: string): Encoded {
-  const command = `gnt-ha setup --set web.allow+=${address}`;
+  const command = shell`gnt-ha setup --set web.allow+=${address}`;
   return encodeText(403, `This address is not allowed. To allow it, run on the Ganeti master:\n${command}`);
 }
 

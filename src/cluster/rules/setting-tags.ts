@@ -1,5 +1,6 @@
 // Converts between the values of settings and the cluster tags that store them.
 
+import { shell } from '../../env/quote.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -101,10 +102,10 @@ export function findSettingsDrift(
   const changes = keys.map(
     (key) => `${key} is ${formatValues(present, key)} instead of ${formatValues(applied, key)}`,
   );
-  const options = keys.map((key) => `--set ${key}=${readSetting(present, key) ?? ''}`);
+  const options = keys.map((key) => shell`--set ${`${key}=${readSetting(present, key) ?? ''}`}`);
   return {
     text: `cluster tags differ from the configuration file: ${changes.join('; ')}`,
-    remedy: advise('To keep the change', `gnt-ha setup ${options.join(' ')}`),
+    remedy: advise('To keep the change', ['gnt-ha setup', ...options].join(' ')),
   };
 }
 
@@ -188,7 +189,10 @@ export function listIgnoredTags(tags: readonly string[], nodeCount = 1): readonl
     problems.push({
       code: Reason.invalidClusterTag,
       text: `The cluster tag ${tag} ${isBlocking ? 'blocks all repairs' : 'has no effect'}: ${why}`,
-      remedy: advise(isBlocking ? 'Add the correct tag, then run' : 'Run', `gnt-cluster remove-tags ${tag}`),
+      remedy: advise(
+        isBlocking ? 'Add the correct tag, then run' : 'Run',
+        shell`gnt-cluster remove-tags ${tag}`,
+      ),
       topic: tag,
     });
   }

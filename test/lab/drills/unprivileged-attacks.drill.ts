@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { MAINTD_PID_FILE, REPAIR_STATE_FILE } from '../../../src/env/paths.ts';
-import { type Lab, NotYet } from '../lab.ts';
+import type { Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 import { moveHostileInstances } from './hostile-instances.ts';
+import { nameInstanceLikePath, nameProcessLikeCeph, pasteAdvice, putByRapi } from './hostile-text.ts';
 
 // The watcher would start the guest, too.
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, watcher: false });
@@ -27,20 +28,10 @@ for group in range(15):
         bound.close()`;
 
 const PID_FILE = `/run/ganeti/kvm-hypervisor/pid/${fullName('shop')}`;
-const RAPI_USERS = '/var/lib/ganeti/rapi/users';
 
 /** Returns the log of the job. It is a dry run, so the guest would not run twice even if the gate let it pass. */
-async function forceStartByRapi(lab: Lab, master: string): Promise<string> {
-  await lab.exec(master, `echo 'portal secret write' >${RAPI_USERS}; chmod 644 ${RAPI_USERS}`);
-  const url = `https://127.0.0.1:5080/2/instances/${fullName('shop')}/startup?reason=ha-force&dry-run=1`;
-  const submit = async (): Promise<string | NotYet> => {
-    const words = ['curl', '-sSk', '-u', 'portal:secret', '-X', 'PUT', '-H', 'Content-Length: 0', url];
-    const { stdout, stderr } = await lab.exec(master, words, { check: false });
-    return /^\d+\s*$/.test(stdout) ? stdout.trim() : new NotYet(stdout + stderr);
-  };
-  const job = await lab.waitFor('a job from rapi', submit, 30_000, 1_000);
-  const watch = `gnt-job watch ${job} 2>&1; rm ${RAPI_USERS}`;
-  return (await lab.exec(master, watch, { timeoutMs: 90_000 })).stdout;
+function forceStartByRapi(lab: Lab, master: string): Promise<string> {
+  return putByRapi(lab, master, `${fullName('shop')}/startup?reason=ha-force&dry-run=1`);
 }
 
 drill(
@@ -67,6 +58,16 @@ drill(
     await lab.exec(third, ['mv', '/run/shop.pid', PID_FILE]);
     return {};
   },
+);
+
+drill('a name that is a path or a command changes no file', { shop: 'third' }, nameInstanceLikePath);
+
+drill('the advice on a guest with a hostile name works when it is pasted', { shop: 'third' }, pasteAdvice);
+
+drill(
+  "a user's process named ceph-osd blocks no maintenance, but Ceph's own does",
+  { shop: 'third' },
+  nameProcessLikeCeph,
 );
 
 drill(
