@@ -166,7 +166,11 @@ function toOutput(env: Env, { code, reason }: ActionResult): AgentOutput {
   if (reason === undefined) return { code, stdout: '', stderr: '' };
 
   if (isExitReasonTooLong(reason)) env.log('warning', formatProblem(reason));
-  return { code, stdout: '', stderr: `${formatExitReason(reason)}\n` };
+
+  // Pacemaker keeps showing the first of several warnings in a row, so its remedy may be obsolete.
+  const isWarning = code === ExitCode.degraded || code === ExitCode.degradedPromoted;
+  const shown = isWarning ? { ...reason, remedy: advise('See', 'gnt-ha status') } : reason;
+  return { code, stdout: '', stderr: `${formatExitReason(shown)}\n` };
 }
 
 function formatUsage(agent: Agent): string {

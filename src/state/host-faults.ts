@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR, OWN_STATE_DIR, PROBED_FAULT_FILE, REPAIR_STATE_FILE } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
+import { shell } from '../env/quote.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
@@ -61,7 +62,7 @@ export function findUnwritableFolder({ files }: Env): HostFault | undefined {
     if (checked.kind === 'done') continue;
 
     const text = `No file can be written below ${part} (${checked.message}); this node cannot work as master.`;
-    const remedy = advise('Free some space, or remount it read-write. Check', `df -h ${folder}`);
+    const remedy = advise('Free some space, or remount it read-write. Check', shell`df -h ${folder}`);
     return { part, problem: { code: Reason.diskUnwritable, text, remedy } };
   }
   return undefined;

@@ -129,7 +129,7 @@ function createEnvWithQemu(text: string): Env {
 
 fuzz("QEMU's answers, on the node and then on the master,", mutate(QMP_ANSWERS), async (text) => {
   const answer = await queryQemuStateAndCounts(createEnvWithQemu(text), 'web');
-  if (answer === undefined) return;
+  if (answer === undefined || answer === 'invalid') return;
 
   v.parse(QEMU_STATE_SCHEMA, JSON.parse(toAsciiJson({ ...answer.state, diskFailures: answer.counts })));
 });

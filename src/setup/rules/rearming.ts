@@ -4,6 +4,7 @@
 // work. The file alone is therefore no request to arm: that takes an option, or a confirmation at a terminal.
 
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import { listConfiguredAgents } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/xml.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
@@ -12,6 +13,7 @@ import { isFencingEnabled } from '../cib.ts';
 import { isWatchdogInUse } from './config-differences.ts';
 import type { ConfigFileEdits, ConfigFileValues } from './config-values.ts';
 import type { SetupFacts } from './facts.ts';
+import { isNewOrReinstalledNode } from './fence-devices.ts';
 import { isArmedModeWanted } from './mode.ts';
 import { findMasterHostReport } from './remote.ts';
 
@@ -71,4 +73,22 @@ export function findRearmingObstacle(
   return enablesFencing && !isFencingEnabled(present)
     ? formatWithRemedy('Fencing was switched off in Pacemaker, so the cluster is not armed', ARM)
     : undefined;
+}
+
+/**
+ * Returns a refusal if setup would start Pacemaker where an administrator has stopped it for some work: on a
+ * node in maintenance, or anywhere during Pacemaker's maintenance mode. A watchdog would start with it.
+ */
+export function findUnattendedStartObstacle(facts: SetupFacts): string | undefined {
+  const isInMaintenanceMode = findMasterHostReport(facts)?.maintenanceMode === 'foreign';
+  const stopped = facts.nodes
+    .filter(({ isInMaintenance }) => isInMaintenance === true || isInMaintenanceMode)
+    .filter(({ name, report }) => report?.isRunning === false && !isNewOrReinstalledNode(facts, name))
+    .map(({ name }) => name);
+  if (stopped.length === 0) return undefined;
+
+  return formatWithRemedy(
+    `Pacemaker was stopped for maintenance on ${formatTruncatedList(stopped)}, and setup would start it`,
+    advise('When that work is done, run this without --yes', 'gnt-ha setup'),
+  );
 }

@@ -35,7 +35,7 @@ for (const [result, code, stderr] of [
   [
     degradedResult({ code: 'GNH204', text: 'No notify.', remedy: advise('Set it.') }),
     190,
-    'ocf-exit-reason:GNH204 No notify. Set it.\n',
+    'ocf-exit-reason:GNH204 No notify. See: gnt-ha status\n',
   ],
 ] as const) {
   it(`a handler sets the exit code ${code} and its reason, and standard output stays empty`, async () => {

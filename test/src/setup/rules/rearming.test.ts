@@ -5,9 +5,13 @@ import { describe, it } from 'node:test';
 import { parseXml } from '../../../../src/pacemaker/xml.ts';
 import { AGENT_RESOURCES_XML } from '../../../../src/setup/cib.ts';
 import { planCibFragments } from '../../../../src/setup/rules/configuration.ts';
-import { findRearmingObstacle, keepSwitchedOff } from '../../../../src/setup/rules/rearming.ts';
+import {
+  findRearmingObstacle,
+  findUnattendedStartObstacle,
+  keepSwitchedOff,
+} from '../../../../src/setup/rules/rearming.ts';
 import { FIRST_LINE, Site } from '../sites.ts';
-import { facts, SBD } from './hosts.ts';
+import { facts, planned, SBD } from './hosts.ts';
 
 const FILE = { mode: 'armed', 'fencing.watchdog': 'true', devices: [] } as const;
 
@@ -74,5 +78,33 @@ describe('an unattended setup', () => {
 
     assert.match(JSON.stringify(wanted), /fence-h4/);
     assert.doesNotMatch(JSON.stringify(wanted), /stonith-enabled/);
+  });
+});
+
+describe('an unattended setup does not start Pacemaker', () => {
+  const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
+  const withStopped = (master = {}, isInMaintenance = false) => {
+    const all = facts({
+      h1: { corosyncConf, ...master },
+      h2: { corosyncConf },
+      h3: { corosyncConf, isRunning: false },
+    });
+    return { ...all, nodes: all.nodes.map((node) => ({ ...node, isInMaintenance })) };
+  };
+
+  it('on a node in maintenance', () => {
+    assert.match(
+      findUnattendedStartObstacle(withStopped({}, true)) ?? '',
+      /maintenance on h3\.lab\.test, and/,
+    );
+  });
+
+  it("during Pacemaker's maintenance mode", () => {
+    assert.match(findUnattendedStartObstacle(withStopped({ maintenanceMode: 'foreign' })) ?? '', /on h3/);
+  });
+
+  it('but it does on any other node, and to finish a restart of its own', () => {
+    assert.equal(findUnattendedStartObstacle(withStopped()), undefined);
+    assert.equal(findUnattendedStartObstacle(withStopped({ maintenanceMode: 'own' })), undefined);
   });
 });
