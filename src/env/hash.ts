@@ -1,9 +1,9 @@
 // The hashes by which nodes compare their copies of the configuration file and of its secrets.
 
-import { createHash } from 'node:crypto';
-
 /** Returns the SHA-256 hash of a text, in hexadecimal. */
 export function hashText(text: string): string {
+  // Each monitor imports this module, and must start quickly.
+  const { createHash } = process.getBuiltinModule('node:crypto');
   return createHash('sha256').update(text).digest('hex');
 }
 

@@ -18,7 +18,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH007: advise('Run', 'gnt-ha setup', RUN_ON_MASTER),
   GNH008: advise('Free some space in /run, then run', 'gnt-ha resume'),
   GNH009: advise('Remove the file to end it.'),
-  GNH010: advise('Remove the file, or correct its name, owner and mode.'),
+  GNH010: advise('Remove the file, or correct its name, owner, mode or content.'),
   GNH011: advise('Please report this bug, with', 'gnt-ha report --bug FILE'),
 
   GNH101: advise('To make it a candidate, run', 'gnt-node modify -C yes NODE', RUN_ON_MASTER),

@@ -131,7 +131,7 @@ export async function loadSettings(
 }
 
 /** The configuration file after the edits of the command line, with the secrets that it names. */
-interface Draft {
+interface SettingsDraft {
   readonly text: string;
   readonly secrets: DistributedFiles;
   readonly given: ConfigFileEdits;
@@ -145,7 +145,7 @@ interface Draft {
 async function completeSettings(
   env: Env,
   facts: SetupFacts,
-  { text, secrets, given, oldEntries, caller, stored }: Draft,
+  { text, secrets, given, oldEntries, caller, stored }: SettingsDraft,
   settings: Omit<SetupSettings, 'copies' | 'record' | 'changed'>,
 ): Promise<SetupSettings> {
   const { previous } = settings;

@@ -38,6 +38,7 @@ const NEEDED = filesOf(
   'src/ocf-actions/publish.ts',
   'src/cluster/node-pass-cache.ts',
   'src/permissions/rules/observe-only.ts',
+  'src/cluster/rules/near-miss-tags.ts',
   'src/cluster/rules/pass-settings.ts',
   'src/cluster/rules/setting-tags.ts',
   'src/cluster/rules/settings.ts',

@@ -56,10 +56,10 @@ describe('outside src/permissions and the changes folders', () => {
       /\b(runTool|queryXml)\b|\.run\(|\benv\.run\b|Env[,[][^>]*'run'|\brun\(\{|\{[\w, ]*\brun\b[\w, ]*\}(: Env| = \S*env)/,
       // They only ask questions.
       `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
-      drbd/migration drbd/seal fencing/power-status fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
+      drbd/migration drbd/seal fencing/power-status pacemaker/attributes pacemaker/cib pacemaker/crm-mon
       pacemaker/failure-detection pacemaker/fencing pacemaker/cancelled-monitors pacemaker/membership pacemaker/quorum
-      pacemaker/scheduler maintenance/shutdown placement/observe setup/observe shunning/program check/ceph-daemons
-      ganeti/storage-probe`,
+      pacemaker/scheduler maintenance/shutdown placement/observe setup/observe check/ceph-daemons
+      ganeti/storage-probe maintenance/remote-stop setup/corosync-test setup/own-repairs`,
       // They pass on what their callers give them, or have a `run` of their own.
       'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
       // They start our own programs, reload our unit files, or deliver our messages.
@@ -107,7 +107,8 @@ it('only these files test the mode themselves, to describe it or to choose what 
   const allowed =
     `check/rules/drbd check/rules/fencing cli/setup cli/setup-undo cluster/node-pass-cache cluster/rules/config-forks
     cluster/rules/pass-settings cluster/rules/protection cluster/rules/successors instances/observe
-    maintenance/online nodes/rules/problems setup/rules/mode setup/rules/rearming`.split(/\s+/);
+    maintenance/online nodes/rules/problems setup/rules/default-policy setup/rules/mode
+    setup/rules/not-in-force setup/rules/rearming`.split(/\s+/);
   assert.deepEqual(
     found.filter((file) => !file.startsWith('src/permissions/')).toSorted(),
     allowed.map((name) => `src/${name}.ts`).toSorted(),

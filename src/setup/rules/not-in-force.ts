@@ -30,7 +30,7 @@ interface FactsInForce {
   readonly receivers: readonly string[];
 }
 
-type Comparison = readonly [key: string, wanted: string | undefined, inForce: string];
+type ComparedSetting = readonly [key: string, wanted: string | undefined, inForce: string];
 
 /** Returns a phrase for each difference, which begins with the key in the configuration file. */
 export function listSettingsNotInForce(entries: ConfigFileValues, facts: FactsInForce): readonly string[] {
@@ -46,14 +46,17 @@ export function listSettingsNotInForce(entries: ConfigFileValues, facts: FactsIn
   return [...differences, ...listDifferingReceivers(facts), ...listDifferingDevices(entries, facts)];
 }
 
-function compareTags(entries: ConfigFileValues, { ssconf }: FactsInForce): readonly Comparison[] {
+function compareTags(entries: ConfigFileValues, { ssconf }: FactsInForce): readonly ComparedSetting[] {
   return SETTING_KEYS.filter((key) => key in entries).map((key) => {
     const format = (tags: readonly string[]): string => String(readSetting(tags, key) ?? '') || 'unset';
     return [key, format(encodeSettingAsTags(key, entries[key])), format(ssconf.clusterTags)];
   });
 }
 
-function compareCorosync(entries: ConfigFileValues, { corosyncConf }: FactsInForce): readonly Comparison[] {
+function compareCorosync(
+  entries: ConfigFileValues,
+  { corosyncConf }: FactsInForce,
+): readonly ComparedSetting[] {
   const conf = parseConf(corosyncConf);
   const token = entries['corosync.token'];
 
@@ -67,7 +70,10 @@ function compareCorosync(entries: ConfigFileValues, { corosyncConf }: FactsInFor
   ];
 }
 
-function comparePacemaker(entries: ConfigFileValues, { cib, ssconf }: FactsInForce): readonly Comparison[] {
+function comparePacemaker(
+  entries: ConfigFileValues,
+  { cib, ssconf }: FactsInForce,
+): readonly ComparedSetting[] {
   if (cib === undefined) return [];
 
   const master = listConfiguredAgents(cib).find(({ type }) => type === 'ganeti-master');

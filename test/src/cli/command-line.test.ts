@@ -88,8 +88,8 @@ test('there are at most 18 commands, and --help has one short line for each', as
 test('--help leads from the setup through a failure to a new node', async () => {
   const { stdout } = await runCommandLine(machine.env, ['--help']);
   assert.equal(
-    parseExamples(stdout).slice(0, 8).join(' '),
-    'setup status setup check report why recover readmit',
+    parseExamples(stdout).slice(0, 9).join(' '),
+    'setup status setup setup check report why recover readmit',
   );
   assert.match(stdout, /gnt-node add/);
 });

@@ -34,7 +34,9 @@ export async function runOnH2(
       };
       const interrupted = () => new Promise<void>(() => {});
       const person = { version: '', terminal: () => undefined, confirm: answer, interrupted };
-      result.code = (await runCommandLine(env, words, collect, person)).code;
+      const { code } = await runCommandLine(env, words, collect, person);
+      // The command catches every error, also the one by which the simulator kills it.
+      if (running.isRunning) result.code = code;
     },
   });
   while (running.isRunning) await world.runUntil(world.clock.now() + 1_000);

@@ -103,6 +103,8 @@ const ACTIONS: Readonly<
   stopPreviousMaster: [(given) => master.stopPreviousMaster(NODED, given)],
   powerOffThisHost: [(given) => power.powerOffThisHost(env, given)],
   standByForShutdown: [(given) => nodes.standByForShutdown(env, given, 'h2')],
+  unmanageForShutdown: [(given) => pacemaker.unmanageForShutdown(env, given, 'h2')],
+  askGuestToShutDown: [(given) => nodes.askGuestToShutDown(env, given, 'web')],
   completeMigration: [(given) => nodes.completeMigration(NODED, NODED, given, guest)],
   removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],
   configurePacemaker: [(given) => pacemaker.configurePacemaker(env, given, ['cibadmin']), 'person'],
@@ -179,7 +181,8 @@ it('these are all functions of the folder, except for those that are always allo
     exported.filter((name) => !(name in ACTIONS)).toSorted(),
     `resumeIoOrSetFencingPolicy closeMigrationSocket setUsermodeHelperParameter acceptOtherNodeAsMaster
       clearFailCounts clearFailedCibWrite clearFailedStarts clearFailedResources enableFenceDelayDevice unbanFenceDelayDevice
-      cancelOwnJob deleteJobPauseFilter restoreQueueDrainFlag undoSwitchoverDrainOnNode reprobeResource`
+      cancelOwnJob deleteJobPauseFilter restoreQueueDrainFlag undoSwitchoverDrainOnNode reprobeResource
+      reconnectRemoteNode`
       .split(/\s+/)
       .toSorted(),
   );

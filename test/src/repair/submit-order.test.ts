@@ -389,7 +389,7 @@ describe('expired suspensions', () => {
 });
 
 describe('a programming error', () => {
-  it('is not reported as a refused job', async () => {
+  it('in one job refuses that job as an internal error, and any other ends the pass', async () => {
     const crash = (): never => {
       throw new TypeError('bug');
     };
@@ -397,7 +397,8 @@ describe('a programming error', () => {
       of: { on: { object: 'instance', name: 'web' } },
       permissionContext: permissionContextWith(),
     } as const;
-    await assert.rejects(submitJobRequests(crash, JUST_OBSERVED, [{ ...request, ops: crash }]), /bug/);
+    const refused = await submitJobRequests(crash, JUST_OBSERVED, [{ ...request, ops: crash }]);
+    assert.match(JSON.stringify(refused), /internal error \(GNH011\) with it: .*bug/);
     await assert.rejects(submitJobRequests(crash, JUST_OBSERVED, [{ ...request, ops: () => [] }]), /bug/);
   });
 });
