@@ -20,7 +20,7 @@ const SLOW = { timeoutMs: 240_000 } as const;
 const SUBMIT = `import json, sys
 sys.path.insert(0, "/usr/share/ganeti/default")
 from ganeti import luxi, opcodes
-print(luxi.Client().SubmitJob([opcodes.OpCode.LoadOpCode(op) for op in json.load(sys.stdin)]))`;
+print(luxi.Client().SubmitJob([opcodes.OpCode.LoadOpCode({**op, "reason": []}) for op in json.load(sys.stdin)]))`;
 
 /** Submits a job, and returns its ID. */
 async function submit(lab: Lab, master: string, ops: readonly object[]): Promise<string> {
@@ -31,7 +31,14 @@ async function submit(lab: Lab, master: string, ops: readonly object[]): Promise
   return stdout.trim();
 }
 
-async function rename(lab: Lab, master: string, from: string, to: string, starts = true): Promise<void> {
+/** Stops and renames an instance, and starts it again unless `starts` is false. */
+export async function rename(
+  lab: Lab,
+  master: string,
+  from: string,
+  to: string,
+  starts = true,
+): Promise<void> {
   const job = await submit(lab, master, [
     { OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: from, timeout: 0 },
     { OP_ID: 'OP_INSTANCE_RENAME', instance_name: from, new_name: to, name_check: false, ip_check: false },

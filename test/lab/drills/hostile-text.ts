@@ -6,6 +6,7 @@ import { encodeName } from '../../../src/env/quote.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { type GuestDrillContext, waitForStatus } from './guest-drills.ts';
+import { rename } from './hostile-instances.ts';
 import type { ExpectedOutcome } from './invariants.ts';
 
 const RAPI_USERS = '/var/lib/ganeti/rapi/users';
@@ -48,11 +49,7 @@ export async function nameInstanceLikePath(scene: GuestDrillContext): Promise<Ex
 
   // Completion must not run a name.
   const command = '$(touch /run/canary)';
-  await lab.exec(
-    master,
-    ['gnt-instance', 'rename', '-f', '--no-name-check', '--no-ip-check', name, command],
-    JOB,
-  );
+  await rename(lab, master, name, command, false);
   await lab.waitFor(
     'the name in ssconf',
     () => lab.exec(master, 'grep touch /var/lib/ganeti/ssconf_instance_list'),
@@ -70,9 +67,7 @@ export async function nameInstanceLikePath(scene: GuestDrillContext): Promise<Ex
 export async function pasteAdvice(scene: GuestDrillContext): Promise<ExpectedOutcome> {
   const { lab, client, master, second, third } = scene;
   const name = '-x;id>canary';
-  const stop = (instance: string) =>
-    lab.exec(master, ['gnt-instance', 'stop', '--timeout=0', '--', instance], JOB);
-  await stop('shop');
+  await lab.exec(master, 'gnt-instance stop --timeout=0 shop', JOB);
   await renameByRapi(lab, master, fullName('shop'), name);
 
   // Another node passes the question on to the master.
@@ -88,10 +83,7 @@ export async function pasteAdvice(scene: GuestDrillContext): Promise<ExpectedOut
   const repair = await lab.exec(master, ['gnt-ha', 'repair', '--dry-run', '--', name], JOB);
   assert.match(repair.stdout, /^Dry run/);
 
-  await stop(name);
-  const rename = ['gnt-instance', 'rename', '-f', '--no-name-check', '--no-ip-check'];
-  await lab.exec(master, [...rename, '--', name, fullName('shop')], JOB);
-  await lab.exec(master, 'gnt-instance startup shop', JOB);
+  await rename(lab, master, name, fullName('shop'));
   return {};
 }
 
