@@ -51,7 +51,8 @@ export async function addApcStrip(lab: Lab): Promise<string> {
     'useradd -m -s /usr/local/bin/apc-shell apc',
     'echo apc:strip-secret | chpasswd',
     'echo strip-secret >/root/strip',
-    'systemd-run /usr/sbin/sshd -D -f /dev/null -p 2222 -o PidFile=none',
+    // A host may not write to the kernel's audit log, and sshd refuses a terminal unless it finds no such log.
+    'systemd-run -p RestrictAddressFamilies=~AF_NETLINK /usr/sbin/sshd -D -f /dev/null -p 2222 -o PidFile=none',
   ];
   await lab.exec('h1', steps.join(' && '));
   await lab.waitFor('the power strip', () => lab.exec('h1', `</dev/tcp/${address}/2222`), 20_000);
