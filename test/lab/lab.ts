@@ -38,6 +38,8 @@ export interface LabOptions {
   readonly dir?: string;
   /** Whether to install our package, which must have been built. Default: true. */
   readonly agents?: boolean;
+  /** The path of the package to install. Default: the one that `builtPackage` returns. */
+  readonly deb?: string | undefined;
   /**
    * Whether instances are Linux guests under QEMU (see guests/guests.ts). Default: Ganeti's hypervisor
    * `fake`.
@@ -179,7 +181,7 @@ async function prepare(
 ): Promise<void> {
   const base = await packageLayer();
   report('package layer ready');
-  const top = options.agents === false ? undefined : await requireAgentsLayer(base);
+  const top = options.agents === false ? undefined : await requireAgentsLayer(base, options.deb);
   if (top !== undefined) report('agents layer ready');
 
   mkdirSync(paths.run, { recursive: true });
@@ -240,8 +242,7 @@ async function layersBelow(
   return Object.fromEntries(hosts.map((host) => [host, [...upper, ...(snapshot?.[host] ?? base.lower)]]));
 }
 
-async function requireAgentsLayer(base: Layer): Promise<Layer> {
-  const deb = builtPackage();
+async function requireAgentsLayer(base: Layer, deb = builtPackage()): Promise<Layer> {
   if (deb === undefined) {
     throw new Error('no build/ganeti-ha_*_amd64.deb: `npm run package` first, or up with --no-agents');
   }

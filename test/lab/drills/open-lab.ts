@@ -12,7 +12,7 @@ import { builtPackage, packageLayer } from '../layer/build.ts';
 import { withLock } from '../lock.ts';
 import { cacheDir, hashFiles, labPaths, newHash, projectDir } from '../paths.ts';
 
-export interface ClusterKind extends Pick<LabOptions, 'realGuests' | 'blockStorage' | 'storage'> {
+export interface ClusterKind extends Pick<LabOptions, 'realGuests' | 'blockStorage' | 'storage' | 'deb'> {
   readonly hosts: number;
   /**
    * The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default:
@@ -36,7 +36,7 @@ function ownFolder(): string {
  */
 export async function openOwnLab(
   hosts: number,
-  options: Pick<LabOptions, 'realGuests' | 'blockStorage' | 'storage' | 'packages' | 'watcher'> = {},
+  options: Pick<LabOptions, 'realGuests' | 'blockStorage' | 'storage' | 'packages' | 'watcher' | 'deb'> = {},
   snapshot?: string,
 ): Promise<Lab> {
   const dir = ownFolder();
@@ -122,11 +122,11 @@ const SOURCES = [
 
 /** Returns a folder with the disks of this kind of cluster, and makes it if necessary. */
 async function ensureSnapshot(kind: ClusterKind): Promise<string> {
-  const { hosts, snippet = 'pcs', realGuests = false, blockStorage = false } = kind;
+  const { hosts, snippet = 'pcs', realGuests = false, blockStorage = false, deb = builtPackage() } = kind;
   const name = `${snippet}${realGuests ? '-guests' : ''}${blockStorage ? '-drbd' : ''}`;
   const key = hashFiles(newHash(), SOURCES)
     .update((await packageLayer()).key)
-    .update(readFileSync(builtPackage() ?? ''))
+    .update(readFileSync(deb ?? ''))
     .update(readFileSync(join(projectDir, 'docs/how-to/drbd.md')));
   const parent = join(cacheDir, 'clusters', name);
   const dir = join(parent, key.digest('hex').slice(0, 16));
@@ -136,7 +136,7 @@ async function ensureSnapshot(kind: ClusterKind): Promise<string> {
     mkdirSync(parent, { recursive: true });
     removeStale(parent, 1);
 
-    const lab = await openOwnLab(hosts, { realGuests, blockStorage, watcher: true });
+    const lab = await openOwnLab(hosts, { realGuests, blockStorage, deb, watcher: true });
     await prepareOrClose(lab, async () => {
       await configure(lab, snippet);
       await shutDown(lab);
