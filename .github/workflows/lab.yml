@@ -33,6 +33,8 @@ jobs:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
+          # The drill `upgrades` builds the last release from its commit.
+          fetch-depth: 0
       # The cache action drops the extended attributes in which overlays mark their directories, so it gets an archive.
       # A release uses no cache, because any earlier run on main could have put code into it.
       - id: cache
