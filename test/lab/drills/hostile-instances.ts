@@ -31,18 +31,18 @@ async function submit(lab: Lab, master: string, ops: readonly object[]): Promise
   return stdout.trim();
 }
 
-/** Stops and renames an instance, and starts it again unless `starts` is false. */
+/** Renames an instance. One that runs is stopped first, and started again. */
 export async function rename(
   lab: Lab,
   master: string,
   from: string,
   to: string,
-  starts = true,
+  isRunning = true,
 ): Promise<void> {
   const job = await submit(lab, master, [
-    { OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: from, timeout: 0 },
+    ...(isRunning ? [{ OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: from, timeout: 0 }] : []),
     { OP_ID: 'OP_INSTANCE_RENAME', instance_name: from, new_name: to, name_check: false, ip_check: false },
-    ...(starts ? [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: to }] : []),
+    ...(isRunning ? [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: to }] : []),
   ]);
   await lab.exec(master, ['gnt-job', 'watch', job], SLOW);
 }
@@ -64,7 +64,7 @@ export async function moveHostileInstances(scene: GuestDrillContext): Promise<Ex
   const hugeJob = await submit(lab, master, HUGE_JOB);
 
   await waitForStatus(lab, /GNH418 a\/b is not protected/);
-  const check = await lab.exec(master, ['gnt-ha', 'check'], { ...SLOW, check: false });
+  const check = await lab.exec(master, ['gnt-ha', 'check', '--all'], { ...SLOW, check: false });
   assert.equal(check.stdout.split('a/b').length - 1, 1, check.stdout);
   assert.match(check.stdout, /2 instances would start on another node/);
 
