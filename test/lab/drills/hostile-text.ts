@@ -38,7 +38,8 @@ export async function nameInstanceLikePath(scene: GuestDrillContext): Promise<Ex
   const { lab, master, second, third } = scene;
   const name = '../../../etc/canary';
   const options = '-t diskless -o noop+default --no-name-check --no-ip-check --no-install --no-start';
-  await lab.exec(master, `gnt-instance add ${options} -n ${second} -B memory=128M ${fullName('one')}`, JOB);
+  const add = `gnt-instance add ${options} -n ${second} -B memory=128M ${fullName('one')}`;
+  await lab.exec(master, add, JOB);
   await lab.exec(master, 'umask 077; echo unchanged >/etc/canary');
   await renameByRapi(lab, master, fullName('one'), name);
 
@@ -46,10 +47,12 @@ export async function nameInstanceLikePath(scene: GuestDrillContext): Promise<Ex
   await putByRapi(lab, master, './migrate', { cleanup: true, target_node: fullName(third) });
   assert.equal((await lab.exec(master, 'cat /etc/canary; rm /etc/canary')).stdout, 'unchanged\n');
   await lab.exec(master, ['test', '-s', `${LAST_MIGRATION_TIMES_DIR}/${encodeName(name)}`]);
+  await lab.exec(master, ['gnt-instance', 'remove', '-f', '--ignore-failures', name], JOB);
 
   // Completion must not run a name.
   const command = '$(touch /run/canary)';
-  await rename(lab, master, name, command, false);
+  await lab.exec(master, add, JOB);
+  await rename(lab, master, fullName('one'), command, false);
   await lab.waitFor(
     'the name in ssconf',
     () => lab.exec(master, 'grep touch /var/lib/ganeti/ssconf_instance_list'),
