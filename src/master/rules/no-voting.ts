@@ -247,7 +247,7 @@ export function finalizeNoVotingDecision(
 
   const objection =
     findNewerVoter(proposal, poll, self) ??
-    reports.map((report) => findVoterObjection(report, proposal, self)).find(Boolean) ??
+    reports.map((report) => findVoterObjection(report, reports, proposal, self)).find(Boolean) ??
     findPossibleWinner(stuck, self);
 
   if (objection !== undefined) {
@@ -318,6 +318,7 @@ function findNewerVoter(
 
 function findVoterObjection(
   voter: VoterReport,
+  all: readonly VoterReport[],
   proposal: NodesWithoutVote,
   self: OwnNodeIdentity,
 ): NoVotingObjection | undefined {
@@ -346,7 +347,7 @@ function findVoterObjection(
   }
 
   const what = isMember
-    ? findMemberObjection(voter, proposal.living)
+    ? findMemberObjection(voter, all, proposal.living)
     : findNonMemberObjection(voter, inService);
   const remedy = inService.includes(peer) ? advise(`Start Pacemaker on ${peer}.`) : BRING_NEWEST;
   return what === undefined ? undefined : { code: Reason.oldMasterMayRun, what, remedy };
@@ -356,13 +357,26 @@ function findVoterObjection(
  * Returns why a cluster member makes `--no-voting` unsafe, or undefined if it does not.
  *
  * It does if it names another running node as master but reports no serial. Its configuration could then be
- * newer than the local one.
+ * newer than the local one. A node that is no master candidate never reports a serial, so that of its master
+ * counts instead, which `findNewerVoter` has compared.
+ * Scenario: `a-drained-node-that-names-an-old-master-does-not-block-the-newer-one`.
  */
-function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): string | undefined {
+function findMemberObjection(
+  voter: VoterReport,
+  all: readonly VoterReport[],
+  living: ReadonlySet<string>,
+): string | undefined {
   const master = masterNamedIn(voter);
   const namesLivingRival = [...living].some((node) => node === master);
 
-  return namesLivingRival && voter.report.kind !== 'answered'
+  const hasSerial = all.some(
+    (other) =>
+      [voter.peer, master].includes(other.peer) &&
+      other.report.kind === 'answered' &&
+      masterNamedIn(other) === master,
+  );
+
+  return namesLivingRival && !hasSerial
     ? `${voter.peer} names ${master} as master, but does not report its serial`
     : undefined;
 }

@@ -174,6 +174,18 @@ objections('--no-voting beside a member that is offline in this ssconf', OFFLINE
   ['its serial is newer', { h2: names('h2', 13) }, /^GNH103 h2 .*; Bring the newest master back\.$/],
 ]);
 
+const TWO_OFFLINE = { nonVoters: ['h2', 'h3'], offline: ['h2', 'h3'], living: new Set(['h1', 'h2', 'h3']) };
+objections('--no-voting beside a member without a serial that names an old master', TWO_OFFLINE, [
+  ['that master is older', { h2: names('h3'), h3: names('h3', 11) }, ALLOWED],
+  ['that master is newer', { h2: names('h3'), h3: names('h3', 13) }, /^GNH103 h3/],
+  ['that master has no serial either', { h2: names('h3'), h3: names('h3') }, /^GNH105 h2 .*its serial/],
+  [
+    'that master has given up its configuration',
+    { h2: names('h3'), h3: { ...names('h3', 13), noded: names('h1').noded } },
+    /^GNH105 h2 .*its serial/,
+  ],
+]);
+
 const FULL = { nonVoters: ['h2', 'h3'], unwritable: ['h2', 'h3'] };
 objections('--no-voting beside members that cannot store the name of a new master', FULL, [
   [
