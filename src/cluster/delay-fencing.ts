@@ -50,6 +50,8 @@ const TIMEOUT_MS = 4_000;
 
 const POLL_MS = 1_000;
 
+const RECONNECT_PAUSE_MS = 2_000;
+
 /**
  * The timeouts for checking whether noded on a lost node still answers. `again` replaces `first` once the
  * node has answered.
@@ -138,6 +140,9 @@ async function reconnectIfRemote(env: Env, node: string, state: ClusterState): P
 
   env.log('info', `${node} answers again, so Pacemaker connects to it instead of fencing it`);
   await reconnectRemoteNode(env, node, TIMEOUT_MS);
+
+  // If that does not help, Pacemaker repeats the attempt as soon as this one ends.
+  await env.clock.sleep(RECONNECT_PAUSE_MS);
   return true;
 }
 

@@ -44,6 +44,12 @@ export async function refreshResource(env: Env, id: string, node: string, timeou
  * the node only if that fails. Call it only during a fencing attempt, while Pacemaker starts nothing.
  */
 export async function cleanUpRemoteConnection(env: Env, node: string, timeoutMs: number): Promise<void> {
+  // A connection that times out fails the monitors on the node with the status 8, "not connected". Pacemaker
+  // would fence the node for those, and crm_resource cannot clean them up without the connection. The other
+  // entries stay, so Pacemaker still takes the resources to be running there.
+  const aborted = `//node_state[@id='${node}']//lrm_rsc_op[@operation='monitor' and @op-status='8']`;
+  await runTool(env, ['cibadmin', '--delete-all', '--force', '--xpath', aborted], timeoutMs);
+
   await runTool(env, ['crm_resource', '--cleanup', '--resource', node], timeoutMs);
 }
 
