@@ -65,7 +65,7 @@ function describeNodeInMaintenance(node: string, tags: readonly string[]): Probl
   if (!tags.includes(SHUTDOWN_TAG)) return { ...problem, cause: 'maintenance' };
 
   const remedy = advise(
-    'Its shutdown began the maintenance, which ends after its boot. If it does not, run',
+    'Its shutdown began the maintenance, which ends after its boot unless a pause lasts. If it does not, run',
     shell`gnt-ha readmit ${node}`,
   );
   return { ...problem, cause: 'shutdown', remedy };
