@@ -197,6 +197,7 @@ export function computeElapsedFencingDelayMs(
  *
  * A remote node leaves and returns without a new ring, so its next outage would inherit the time waited. The
  * waits after a start of the cluster stay tied to the ring, because they hold up the fencing of a dead node.
+ * An outage that follows while the record is fresh continues the wait, which limits it for a flapping link.
  */
 export function isDelayTiedToRing(
   node: string,

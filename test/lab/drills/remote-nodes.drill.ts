@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
+import { FENCING_DELAY_PER_ATTEMPT_MS } from '../../../src/pacemaker/fencing-delays.ts';
 import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { listNodesRunning, removePacemakerCluster, setupCommand } from '../configure.ts';
 import { addInstances, masterOf, removeInstances } from '../instances.ts';
@@ -245,6 +247,9 @@ const EVENTS: Readonly<Record<string, (lab: Lab) => Promise<unknown>>> = {
     await lab.heal('h4');
     await waitUntilInService(lab);
     await run(lab, 'h1', 'gnt-ha resume --yes');
+
+    // An outage that follows at once would count as the same one, whose `nodes.return-wait` is used up.
+    await sleep(FENCING_DELAY_PER_ATTEMPT_MS);
   },
 
   'a lost network in observe mode, just before the cluster is armed again': async (lab) => {
