@@ -6,9 +6,13 @@ export const MIGRATION_PORT = 8102;
 
 const DISK_PREFIX = 'disk-of-';
 
+/** Precedes an odd name in hex digits. Ganeti makes the names of its volumes from a UUID, so they are never odd. */
+const HEX_MARK = '_';
+
 /** Returns the name of the instance that has the disk with this uuid. */
 export function instanceOfDisk(uuid: string): string {
-  return uuid.slice(DISK_PREFIX.length);
+  const rest = uuid.slice(DISK_PREFIX.length);
+  return rest.startsWith(HEX_MARK) ? Buffer.from(rest.slice(HEX_MARK.length), 'hex').toString() : rest;
 }
 
 export const VOLUME_GROUP = 'xenvg';
@@ -20,7 +24,8 @@ export const EXT_STORAGE_PROVIDER = 'pool';
 
 /** Returns the name of an instance's only logical volume, which is also the uuid of its disk. */
 export function toVolumeName(instance: string): string {
-  return DISK_PREFIX + instance;
+  const isOrdinary = /^[a-z\d-][\w.-]*$/i.test(instance);
+  return DISK_PREFIX + (isOrdinary ? instance : HEX_MARK + Buffer.from(instance).toString('hex'));
 }
 
 interface ConfigFile extends Omit<Configuration, 'instances'> {
@@ -59,7 +64,7 @@ function toFile(config: Configuration): ConfigFile {
   for (const [minor, entry] of Object.values(config.instances).entries()) {
     const { secondary_node: secondary, memory, disk: size, ...sharedFields } = entry;
     const primary = uuids.get(entry.primary_node) ?? '';
-    const disk = DISK_PREFIX + entry.name;
+    const disk = toVolumeName(entry.name);
     const stored = { hypervisor: 'kvm', beparams: { maxmem: memory }, disks: [disk] } as const;
     instances[entry.uuid] = { ...sharedFields, ...stored, ...describeNeeds(entry), primary_node: primary };
 
