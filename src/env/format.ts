@@ -81,6 +81,8 @@ export function formatTable(rows: readonly (readonly string[])[]): readonly stri
   );
 }
 
+const CONTROL_CHARACTERS = /[\0-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g;
+
 /**
  * Replaces control characters with `?`, except for line breaks and tabs.
  *
@@ -88,7 +90,12 @@ export function formatTable(rows: readonly (readonly string[])[]): readonly stri
  * sequences to a terminal, or to reverse the direction of the text.
  */
 export function replaceControlCharacters(text: string): string {
-  return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g, '?');
+  return text.replace(CONTROL_CHARACTERS, '?');
+}
+
+/** Escapes in a JSON text what `replaceControlCharacters` would replace, so that a program reads the exact names. */
+export function escapeControlCharacters(json: string): string {
+  return json.replace(CONTROL_CHARACTERS, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** Joins the lines of a text, and replaces its control characters, so that it is one line of a log. */
