@@ -261,7 +261,7 @@ const EVENTS: Readonly<Record<string, (lab: Lab) => Promise<unknown>>> = {
   },
 
   "a restart of its daemon in Pacemaker's maintenance mode": async (lab) => {
-    await run(lab, 'h1', 'gnt-ha pause --maintenance-mode && crm_resource --wait');
+    await run(lab, 'h1', `gnt-ha pause --maintenance-mode && ${WAIT_UNTIL_IDLE}`);
     await run(lab, 'h4', 'systemctl restart pacemaker_remote');
     await run(lab, 'h1', 'gnt-ha resume --yes');
   },
@@ -302,7 +302,7 @@ testInLab(
       await t.test(`it is in service again after ${title}`, async () => {
         await cause(lab);
         await waitUntilInService(lab);
-        await run(lab, 'h1', 'crm_resource --wait');
+        await run(lab, 'h1', WAIT_UNTIL_IDLE);
         assert.deepEqual(fencingsSince(lab, mark), []);
       });
       assert.deepEqual(await lab.hostsOn(), lab.hosts);
