@@ -304,7 +304,7 @@ async function assessHold(
   const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
   const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
   const reason = decision.kind === 'hold' ? decision.reason : (previous?.reason ?? 'answers');
-  const ringOfRecord = isDelayTiedToRing(node, state, reason) ? ring : 0;
+  const ringOfRecord = isDelayTiedToRing(node, state, reason, upMs) ? ring : 0;
   const next = { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring: ringOfRecord, failedMs };
   return { decision, previous, next: addFirstAnswer(next, previous, isAnswering), state, placement };
 }

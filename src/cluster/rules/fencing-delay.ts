@@ -128,7 +128,9 @@ function isOnlyPacemakerAsking({ node, state }: FencingDelayFacts): boolean {
 }
 
 /**
- * Whether Pacemaker wants to fence `node` because it has not seen that node since the cluster started.
+ * Whether Pacemaker wants to fence `node` because it has not seen that node since the cluster started. A remote
+ * node that has stopped cleanly is treated alike: Pacemaker connects to it again at once, and fences it when
+ * that fails (pcmk_sched_probes.c, pcmk__schedule_probes).
  *
  * @param upMs The uptime of this host.
  */
@@ -149,7 +151,10 @@ export function isNodeUnseenSinceClusterStart(
 
   // Pacemaker never sets `expected_up` for a remote node.
   // Scenario: `a-remote-node-that-boots-slowly-is-not-switched-off`.
-  return placement !== undefined && upMs < BOOT_GRACE_MS;
+  if (placement === undefined) return false;
+
+  // Scenario: `a-remote-node-keeps-its-power-in-a-slow-reboot`.
+  return upMs < BOOT_GRACE_MS || placement.failedStarts?.includes(node) === true;
 }
 
 /**
@@ -203,7 +208,11 @@ export function isDelayTiedToRing(
   node: string,
   { nodes }: ClusterState,
   reason: FencingDelayReason,
+  upMs: number,
 ): boolean {
   const isRemote = nodes.some(({ name, type }) => name === node && type === 'remote');
-  return !isRemote || reason === 'boot' || reason === 'restart';
+
+  // Such a wait begins within one `BOOT_GRACE_MS` after this host's boot, and lasts at most another.
+  const isAfterStart = reason === 'restart' || (reason === 'boot' && upMs < 2 * BOOT_GRACE_MS);
+  return !isRemote || isAfterStart;
 }

@@ -5,6 +5,7 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
+import { BOOT_GRACE_MS } from '../../../src/cluster/rules/booting.ts';
 import { FENCING_DELAY_PER_ATTEMPT_MS } from '../../../src/pacemaker/fencing-delays.ts';
 import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { listNodesRunning, removePacemakerCluster, setupCommand } from '../configure.ts';
@@ -223,6 +224,12 @@ async function waitUntilInService(lab: Lab): Promise<void> {
   await lab.waitFor('ganeti-node on h4', isBack, 240_000, 1_000);
 }
 
+async function waitForHold(lab: Lab, reason: string): Promise<void> {
+  const isHeld = (): Promise<string> =>
+    run(lab, 'h1', `cibadmin --query --scope crm_config | grep "ganeti-ha-hold-h4.*held ${reason}"`);
+  await lab.waitFor('the delay of the fencing', isHeld, 60_000, 1_000);
+}
+
 async function cutUntilLost(lab: Lab): Promise<void> {
   await lab.cut('h4');
   const isLost = async (): Promise<boolean> =>
@@ -236,9 +243,7 @@ const EVENTS: Readonly<Record<string, (lab: Lab) => Promise<unknown>>> = {
 
   'a crash of its daemon': async (lab) => {
     await run(lab, 'h4', 'kill -KILL $(pidof pacemaker-remoted)');
-    const hasReconnected = (): Promise<string> =>
-      run(lab, 'h1', 'cibadmin --query --scope crm_config | grep "ganeti-ha-hold-h4.*held answers"');
-    await lab.waitFor('the delay of the fencing', hasReconnected, 60_000, 1_000);
+    await waitForHold(lab, 'answers');
   },
 
   'a lost network during a pause': async (lab) => {
@@ -269,8 +274,14 @@ const EVENTS: Readonly<Record<string, (lab: Lab) => Promise<unknown>>> = {
   'a shutdown, after the key was replaced': async (lab) => {
     await run(lab, 'h1', `${NEW_KEY}; gnt-ha setup --yes; true`);
     assert.equal(await run(lab, 'h4', KEY_HASH), await run(lab, 'h1', KEY_HASH));
+
+    // Soon after the members' own boot, any missing node would be awaited.
+    const upSeconds = Number.parseFloat(await run(lab, 'h1', 'cat /proc/uptime'));
+    await sleep(Math.max(0, BOOT_GRACE_MS - upSeconds * 1_000));
     await lab.shutdown('h4');
-    await waitForState(lab, 'h4', 'left');
+
+    // A real server boots for longer than Pacemaker tries to connect.
+    await waitForHold(lab, 'boot');
     await lab.boot('h4');
   },
 };

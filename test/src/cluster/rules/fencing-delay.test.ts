@@ -175,6 +175,24 @@ describe('a node', () => {
       assert.equal(isNodeUnseenSinceClusterStart('b', state, placement, upMs), expected);
     });
   }
+
+  it('that is remote is awaited at any time if it runs nothing, and Pacemaker has failed to connect', () => {
+    const target = pacemakerNode('b', { online: false, unclean: true, expectedUp: false, ...REMOTE });
+    const state = clusterStateOf({ nodes: [pacemakerNode('a'), target] });
+    const isUnseen = (instances: typeof ON_B, failedStarts: string[]) =>
+      isNodeUnseenSinceClusterStart(
+        'b',
+        state,
+        { instances, bans: [], brokenDevices: [], failedStarts },
+        1e9,
+      );
+
+    assert.deepEqual(
+      [isUnseen(ON_A, ['b']), isUnseen(ON_B, ['b']), isUnseen(ON_A, ['c'])],
+      [true, false, false],
+    );
+    assert.equal(isDelayTiedToRing('b', state, 'boot', 1e9), false);
+  });
 });
 
 describe('the time that was waited for a node', () => {
@@ -207,7 +225,7 @@ it('the next outage of a remote node does not inherit the time waited for a paus
   const state = clusterStateOf({ nodes: [pacemakerNode('a'), pacemakerNode('b', REMOTE)] });
   const listTied = (node: string): readonly string[] =>
     (['pause', 'answers', 'restart', 'boot'] as const).filter((reason) =>
-      isDelayTiedToRing(node, state, reason),
+      isDelayTiedToRing(node, state, reason, 0),
     );
 
   assert.deepEqual(listTied('a'), ['pause', 'answers', 'restart', 'boot']);
