@@ -99,6 +99,15 @@ function tryConnection(
 ): boolean {
   const { member, connection } = status;
   const nowMs = world.clock.now();
+
+  // Pacemaker connects to a node that has stopped cleanly at once, and fences it if that fails (observed with 3.0.0).
+  // On a host that stays on, the stop stands for a disabled connection, which is not tried.
+  const hasLeft = status.seen && !status.fenced && status.expected === 'down' && connection !== undefined;
+  if (hasLeft && nowMs - connection.answeredMs >= ATTEMPT_MS && !member.host.on) {
+    status.seen = false;
+    return true;
+  }
+
   const isDue = (nowMs - (connection?.answeredMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
   const isRetried =
     status.isCleanedUp === true || (isDue && !computeNodeFlags(status, configuration).unclean);
