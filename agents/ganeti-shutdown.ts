@@ -1,24 +1,13 @@
-// The entry point of the program that systemd runs when it stops `ganeti-shutdown.service` or
-// `pacemaker_remote.service`.
+// The entry point of the program that systemd runs when it stops `ganeti-shutdown.service`.
 
 import { createRealEnv } from '../src/env/real.ts';
-import { prepareRemoteDaemonStop } from '../src/maintenance/remote-stop.ts';
 import { prepareHostForShutdown } from '../src/maintenance/shutdown.ts';
 
-/**
- * Prepares the cluster for the shutdown of this host, if the host is really shutting down. With `remote-stops`,
- * prepares it for the stop of `pacemaker_remote` instead.
- */
-export async function main([task]: readonly string[]): Promise<void> {
+/** Prepares the cluster for the shutdown of this host, if the host is really shutting down. */
+export async function main(): Promise<void> {
   const env = createRealEnv(process.env, (level, message) => {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
-
-  if (task === 'remote-stops') {
-    const prepared = await prepareRemoteDaemonStop(env);
-    if (prepared.kind === 'failed') env.log('warning', `Pacemaker may fence this node: ${prepared.message}`);
-    return;
-  }
 
   // An administrator or the removal of the package can also stop the unit, while the host stays up.
   const system = await env.run({ program: 'systemctl', args: ['is-system-running'], timeoutMs: 30_000 });

@@ -58,7 +58,6 @@ export const DROP_INS = [
   ['pacemaker.service', 'quorum.conf'],
   ['pacemaker.service', 'drbd.conf'],
   ['pacemaker_remote.service', 'drbd.conf'],
-  ['pacemaker_remote.service', 'remote.conf'],
   ['session-.scope', 'session.conf'],
 ] as const;
 

@@ -293,7 +293,7 @@ async function assessHold(
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     isAnswering,
     isAfterRestart: previous?.reason === 'restart' || hasQuorumJustReturned(state, placement),
-    isUnseen: isHeldForBoot(previous, nowMs) || isNodeUnseenSinceClusterStart(node, state, placement, upMs),
+    isUnseen: isHeldForBoot(previous, nowMs) || isNodeUnseenSinceClusterStart(node, state, placement),
     boot,
     waitedMs: waitedMs ?? 0,
     answeredAfterMs: previous?.answeredAfterMs,

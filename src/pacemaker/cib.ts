@@ -72,8 +72,6 @@ export interface ResourcePlacement {
   readonly brokenDevices: readonly string[];
   /** The failed stops of all resources, including those of the site. Pacemaker normally fences their nodes. */
   readonly failedStops?: readonly { readonly resource: string; readonly node: string }[];
-  /** The IDs of all resources whose start has failed, including the connections to remote nodes. */
-  readonly failedStarts?: readonly string[];
 }
 
 /** The current state of a Pacemaker resource, or clone instance, that uses one of our resource agents. */
@@ -156,17 +154,8 @@ export async function queryResourcePlacement(
       node,
     }));
 
-  const failedStarts = failures
-    .filter(({ attributes }) => attributes.task === 'start')
-    .map(({ attributes: { op_key: key = '' } }) => key.replace(/_start_0$/, ''));
-
-  return {
-    instances: readInstances(resources),
-    bans: [...bans, ...failed],
-    brokenDevices,
-    ...(failedStops.length > 0 && { failedStops }),
-    ...(failedStarts.length > 0 && { failedStarts }),
-  };
+  const placement = { instances: readInstances(resources), bans: [...bans, ...failed], brokenDevices };
+  return failedStops.length === 0 ? placement : { ...placement, failedStops };
 }
 
 export type FenceDeviceState = 'started' | 'stopped' | 'failed' | 'disabled';

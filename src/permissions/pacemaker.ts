@@ -3,7 +3,6 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { CommandLine } from '../env/tools.ts';
-import { setTransientMaintenanceMode } from '../pacemaker/changes/attributes.ts';
 import {
   cleanUpFailedStarts,
   cleanUpRemoteConnection,
@@ -25,15 +24,6 @@ export function configurePacemaker(
   change: CommandLine,
 ): Promise<Attempt> {
   return runIfAllowed(env, permissionContext, 'configure-pacemaker', () => runCibChangeCommand(env, change));
-}
-
-/** Lets this remote node disconnect without being fenced. `name` is its name in Pacemaker. */
-export function unmanageForShutdown(
-  env: Env,
-  permissionContext: PermissionContextFor<'go-down'>,
-  name: string,
-): Promise<Attempt> {
-  return runIfAllowed(env, permissionContext, 'go-down', () => setTransientMaintenanceMode(env, name));
 }
 
 /** Makes Pacemaker connect to a lost remote node again, instead of fencing it. */

@@ -59,7 +59,7 @@ describe('outside src/permissions and the changes folders', () => {
       drbd/migration drbd/seal fencing/power-status pacemaker/attributes pacemaker/cib pacemaker/crm-mon
       pacemaker/failure-detection pacemaker/fencing pacemaker/cancelled-monitors pacemaker/membership pacemaker/quorum
       pacemaker/scheduler maintenance/shutdown placement/observe setup/observe check/ceph-daemons
-      ganeti/storage-probe maintenance/remote-stop setup/corosync-test setup/own-repairs`,
+      ganeti/storage-probe setup/corosync-test setup/own-repairs`,
       // They pass on what their callers give them, or have a `run` of their own.
       'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
       // They start our own programs, reload our unit files, or deliver our messages.

@@ -47,7 +47,7 @@ describe('the monitor of a master without a living maintenance daemon', { concur
     world.behave('ganeti-maintd', 'exits-1');
     const run = await world.run('ganeti-master', 'monitor');
     assertExit(run, 190);
-    assert.match(run.reason, /^GNH408 .*Run ganeti-maintd on the master: it starts, or prints the cause\.$/);
+    assert.match(run.reason, /^GNH408 ganeti-maintd does not start \(exit code 1 .* See: gnt-ha status$/);
     world.behave('ganeti-maintd', undefined);
     assertExit(await world.run('ganeti-master', 'monitor'), 0);
   });

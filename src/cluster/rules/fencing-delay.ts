@@ -62,7 +62,8 @@ export function decideFencingDelay(facts: FencingDelayFacts): FencingDelayDecisi
   const target = state.nodes.find(({ name }) => name === facts.node);
   if (target === undefined || !isOnlyPacemakerAsking(facts)) return { kind: 'fence' };
 
-  const isCleanAgain = !target.unclean;
+  const isAwaitedRemote = target.type === 'remote' && !target.online && facts.isUnseen;
+  const isCleanAgain = !target.unclean && !isAwaitedRemote;
   if (isCleanAgain && (target.online || target.pending)) return { kind: 'returned' };
 
   // Trust "no quorum" only if there is a DC, because the quorum is not known during a DC election.
@@ -128,33 +129,28 @@ function isOnlyPacemakerAsking({ node, state }: FencingDelayFacts): boolean {
 }
 
 /**
- * Whether Pacemaker wants to fence `node` because it has not seen that node since the cluster started. A remote
- * node that has stopped cleanly is treated alike: Pacemaker connects to it again at once, and fences it when
- * that fails (pcmk_sched_probes.c, pcmk__schedule_probes).
+ * Whether Pacemaker wants to fence `node` because it has not seen that node since the cluster started.
  *
- * @param upMs The uptime of this host.
+ * A remote node that has shut down is treated alike. Pacemaker 3.0 connects to it again at once, and fences it
+ * when that fails (pcmk_sched_probes.c, pcmk__schedule_probes). Pacemaker 2.1.5 fences it as its daemon exits.
  */
 export function isNodeUnseenSinceClusterStart(
   node: string,
   { nodes }: ClusterState,
   placement: ResourcePlacement | undefined,
-  upMs: number,
 ): boolean {
   const target = nodes.find(({ name }) => name === node);
-  if (target?.unclean !== true || target.online) return false;
+  if (target === undefined || target.online) return false;
 
   // A node that was lost still has its node agent listed. `expected_up` does not show that, because Pacemaker
   // 3.0.0 can clear it for a lost member when a new DC is elected.
   const hasAgent = placement?.instances.some((agent) => agent.nodes.includes(node));
   if (hasAgent) return false;
-  if (target.type === 'member') return !target.expectedUp;
+  if (target.type === 'member') return target.unclean && !target.expectedUp;
 
-  // Pacemaker never sets `expected_up` for a remote node.
-  // Scenario: `a-remote-node-that-boots-slowly-is-not-switched-off`.
-  if (placement === undefined) return false;
-
-  // Scenario: `a-remote-node-keeps-its-power-in-a-slow-reboot`.
-  return upMs < BOOT_GRACE_MS || placement.failedStarts?.includes(node) === true;
+  // Pacemaker never sets `expected_up` for a remote node, and crm_mon does not call it unclean after a shutdown.
+  // Scenarios: `a-remote-node-that-boots-slowly-is-not-switched-off`, `a-remote-node-keeps-its-power-in-a-slow-reboot`.
+  return placement !== undefined;
 }
 
 /**
@@ -212,7 +208,7 @@ export function isDelayTiedToRing(
 ): boolean {
   const isRemote = nodes.some(({ name, type }) => name === node && type === 'remote');
 
-  // Such a wait begins within one `BOOT_GRACE_MS` after this host's boot, and lasts at most another.
+  // Such a wait begins soon after this host's boot, and lasts at most one `BOOT_GRACE_MS`.
   const isAfterStart = reason === 'restart' || (reason === 'boot' && upMs < 2 * BOOT_GRACE_MS);
   return !isRemote || isAfterStart;
 }

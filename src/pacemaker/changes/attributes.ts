@@ -69,11 +69,6 @@ export function setTransientStandby(env: Env, node: string): Promise<Attempt> {
   return setTransientAttribute(env, node, 'standby', 'on');
 }
 
-/** Puts a node, given by its Pacemaker name, into a maintenance mode that ends when it leaves the cluster. */
-export function setTransientMaintenanceMode(env: Env, node: string): Promise<Attempt> {
-  return setTransientAttribute(env, node, 'maintenance', 'true');
-}
-
 /**
  * Returns a failure unless the name is that of a ganeti-ha node attribute or a promotion score. Writing other
  * attributes is dangerous: `terminate`, for example, makes Pacemaker fence the node.

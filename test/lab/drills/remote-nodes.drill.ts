@@ -5,7 +5,6 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
-import { BOOT_GRACE_MS } from '../../../src/cluster/rules/booting.ts';
 import { FENCING_DELAY_PER_ATTEMPT_MS } from '../../../src/pacemaker/fencing-delays.ts';
 import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { listNodesRunning, removePacemakerCluster, setupCommand } from '../configure.ts';
@@ -274,10 +273,6 @@ const EVENTS: Readonly<Record<string, (lab: Lab) => Promise<unknown>>> = {
   'a shutdown, after the key was replaced': async (lab) => {
     await run(lab, 'h1', `${NEW_KEY}; gnt-ha setup --yes; true`);
     assert.equal(await run(lab, 'h4', KEY_HASH), await run(lab, 'h1', KEY_HASH));
-
-    // Soon after the members' own boot, any missing node would be awaited.
-    const upSeconds = Number.parseFloat(await run(lab, 'h1', 'cat /proc/uptime'));
-    await sleep(Math.max(0, BOOT_GRACE_MS - upSeconds * 1_000));
     await lab.shutdown('h4');
 
     // A real server boots for longer than Pacemaker tries to connect.

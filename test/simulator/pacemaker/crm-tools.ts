@@ -83,10 +83,7 @@ function formatFailures(nodes: readonly NodeStatus[], { migrationThreshold }: Co
     return failCount === 0 ? '' : `    <node name="${member.name}">${failed}</node>\n`;
   });
 
-  const reasons = nodes.map(({ member, history, seen, connection }) => {
-    const isUnreachable = member.isRemote && !seen && connection !== undefined;
-    if (isUnreachable) return `    <failure op_key="${member.name}_start_0" task="start"/>\n`;
-
+  const reasons = nodes.map(({ member, history }) => {
     const { failCount, lastFailure } = getResourceRecord(history, 'ganeti-master');
     if (failCount === 0 || lastFailure === undefined) return '';
     return `    <failure op_key="ganeti-master_${lastFailure.action}_0" node="${member.name}" exitreason="${escapeXml(lastFailure.reason)}"/>\n`;

@@ -103,7 +103,6 @@ const ACTIONS: Readonly<
   stopPreviousMaster: [(given) => master.stopPreviousMaster(NODED, given)],
   powerOffThisHost: [(given) => power.powerOffThisHost(env, given)],
   standByForShutdown: [(given) => nodes.standByForShutdown(env, given, 'h2')],
-  unmanageForShutdown: [(given) => pacemaker.unmanageForShutdown(env, given, 'h2')],
   askGuestToShutDown: [(given) => nodes.askGuestToShutDown(env, given, 'web')],
   completeMigration: [(given) => nodes.completeMigration(NODED, NODED, given, guest)],
   removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],

@@ -155,44 +155,26 @@ describe('a node', () => {
   }
 
   const ON_B = [AGENT, { ...AGENT, nodes: ['b'] }];
-  for (const [title, flags, instances, upMs, expected] of [
-    ['that the DC does not expect is unseen since the cluster started', {}, ON_A, BOOT_GRACE_MS, true],
-    ['that was a member is not unseen', { expectedUp: true }, ON_A, 0, false],
-    ['that still has an agent is not unseen, although a new DC does not expect it', {}, ON_B, 0, false],
-    ['that the DC does not expect is unseen if the resources are unknown', {}, undefined, 0, true],
-    ['that has left cleanly is not unseen', { unclean: false }, ON_A, 0, false],
-    ['that is online is not unseen', { online: true }, ON_A, 0, false],
-    ['that Pacemaker does not list is not unseen', { name: 'c' }, ON_A, 0, false],
-    ['that is remote and has no agent is unseen', REMOTE, ON_A, 0, true],
-    ['that is remote is not unseen long after the boot', REMOTE, ON_A, BOOT_GRACE_MS, false],
-    ['that is remote is not unseen if it has an agent', REMOTE, ON_B, 0, false],
-    ['that is remote is not unseen if the resources are unknown', REMOTE, undefined, 0, false],
+  for (const [title, flags, instances, expected] of [
+    ['that the DC does not expect is unseen since the cluster started', {}, ON_A, true],
+    ['that was a member is not unseen', { expectedUp: true }, ON_A, false],
+    ['that still has an agent is not unseen, although a new DC does not expect it', {}, ON_B, false],
+    ['that the DC does not expect is unseen if the resources are unknown', {}, undefined, true],
+    ['that has left cleanly is not unseen', { unclean: false }, ON_A, false],
+    ['that is online is not unseen', { online: true }, ON_A, false],
+    ['that Pacemaker does not list is not unseen', { name: 'c' }, ON_A, false],
+    ['that is remote and has no agent is unseen', REMOTE, ON_A, true],
+    ['that is remote and has shut down is awaited, too', { ...REMOTE, unclean: false }, ON_A, true],
+    ['that is remote is not unseen if it has an agent', REMOTE, ON_B, false],
+    ['that is remote is not unseen if the resources are unknown', REMOTE, undefined, false],
   ] as const) {
     it(title, () => {
       const target = pacemakerNode('b', { online: false, unclean: true, expectedUp: false, ...flags });
       const state = clusterStateOf({ nodes: [pacemakerNode('a'), target] });
       const placement = instances && { instances, bans: [], brokenDevices: [] };
-      assert.equal(isNodeUnseenSinceClusterStart('b', state, placement, upMs), expected);
+      assert.equal(isNodeUnseenSinceClusterStart('b', state, placement), expected);
     });
   }
-
-  it('that is remote is awaited at any time if it runs nothing, and Pacemaker has failed to connect', () => {
-    const target = pacemakerNode('b', { online: false, unclean: true, expectedUp: false, ...REMOTE });
-    const state = clusterStateOf({ nodes: [pacemakerNode('a'), target] });
-    const isUnseen = (instances: typeof ON_B, failedStarts: string[]) =>
-      isNodeUnseenSinceClusterStart(
-        'b',
-        state,
-        { instances, bans: [], brokenDevices: [], failedStarts },
-        1e9,
-      );
-
-    assert.deepEqual(
-      [isUnseen(ON_A, ['b']), isUnseen(ON_B, ['b']), isUnseen(ON_A, ['c'])],
-      [true, false, false],
-    );
-    assert.equal(isDelayTiedToRing('b', state, 'boot', 1e9), false);
-  });
 });
 
 describe('the time that was waited for a node', () => {
@@ -230,4 +212,5 @@ it('the next outage of a remote node does not inherit the time waited for a paus
 
   assert.deepEqual(listTied('a'), ['pause', 'answers', 'restart', 'boot']);
   assert.deepEqual(listTied('b'), ['restart', 'boot']);
+  assert.equal(isDelayTiedToRing('b', state, 'boot', 2 * BOOT_GRACE_MS), false, 'a later reboot');
 });
