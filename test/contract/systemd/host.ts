@@ -23,7 +23,9 @@ export function installGaneti(): void {
   writeFileSync(join(GANETI_DATA_DIR, 'ssconf_master_ip'), '127.0.0.1\n');
   mkdirSync(GANETI_RUN_DIR, { recursive: true });
   // The daemons run as several users, and Ganeti's ensure-dirs does not run here to set the permissions.
-  chmodSync(GANETI_RUN_DIR, 0o1777);
+  // The folder's group is also what tells Ganeti's processes from those of other users.
+  execFileSync('chgrp', ['gnt-daemons', GANETI_RUN_DIR]);
+  chmodSync(GANETI_RUN_DIR, 0o775);
   for (const name of SERVICES) {
     // Debian installs a link here. Without this, the copy would overwrite the file that it points to.
     rmSync(`/usr/sbin/${name}`, { force: true });
