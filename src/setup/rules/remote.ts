@@ -251,8 +251,8 @@ function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupSt
 }
 
 /**
- * Plans the steps that stop the connection resources of remote nodes. Pacemaker would otherwise
- * keep trying to connect.
+ * Plans the steps that stop the connection resources of remote nodes. These steps must come before Pacemaker
+ * Remote stops, because Pacemaker 2.1.5 fences a connected node even if its daemon stops normally.
  */
 function disconnect(names: readonly string[]): readonly SetupStep[] {
   if (names.length === 0) return [];
@@ -295,9 +295,23 @@ export function planPacemakerNodeRemoval(name: string): SetupStep {
 }
 
 /** Returns the shell command that stops Pacemaker Remote on one node, and deletes its key. */
-export function buildRemoteLeaveCommand(hasSystemd: boolean): string {
+function buildRemoteLeaveCommand(hasSystemd: boolean): string {
   const stop = hasSystemd ? 'systemctl disable --now pacemaker_remote' : 'service pacemaker_remote stop';
   return `${stop} && rm -f ${REMOTE_KEY_FILE}`;
+}
+
+/** How long a removed remote node waits for the master to end the connection. */
+const DISCONNECT_WAIT_SECONDS = 300;
+
+/**
+ * Returns the shell command with which a remote node leaves after its removal from Ganeti.
+ *
+ * The key is deleted at once. The daemon stops only when no member is connected, because Pacemaker would fence
+ * the node otherwise. cibadmin works only through that connection.
+ */
+export function buildRemovedRemoteNodeCommand(hasSystemd: boolean): string {
+  const stopIfAlone = `cibadmin --query --no-children >/dev/null 2>&1 || { ${buildRemoteLeaveCommand(hasSystemd)}; break; }`;
+  return `rm -f ${REMOTE_KEY_FILE}; for _ in $(seq ${DISCONNECT_WAIT_SECONDS}); do ${stopIfAlone}; sleep 1; done`;
 }
 
 /**
