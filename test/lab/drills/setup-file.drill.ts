@@ -253,6 +253,8 @@ const TAGS_OF_EXAMPLES = [
   'ocf:node-offline:shutdown-timeout:900',
   'ocf:node-offline:use-poweroff',
   'ocf:repair:storage:san:shared',
+  'ocf:web:allow:192.0.2.0/24',
+  'ocf:web:allow:192.0.2.20',
   'ocf:web:port:0',
 ];
 

@@ -37,6 +37,7 @@ interface Given extends Partial<Omit<FencingDelayFacts, 'state'>>, Partial<Clust
 const PAUSED = { isPaused: true };
 const HELD = { ...PAUSED, isHeld: true };
 const LATE = { isUnseen: true, hasTimeLeft: false };
+const AWAITED = { isUnseen: true, isHeld: true };
 const REMOTE = { type: 'remote' };
 const ON: BootFacts = { power: 'on', nodeList: ['a', 'b', 'c'], votes: ['a', 'a'] };
 const OFF: BootFacts = { ...ON, power: 'off' };
@@ -87,6 +88,26 @@ describe('the fencing of a lost node', () => {
     ],
     ['goes on at first although the node is not unclean', { b: { unclean: false } }, 'fence'],
     ['waits on if nothing has changed', HELD, 'pause'],
+    [
+      'waits on for a remote node that has shut down',
+      { ...AWAITED, b: { ...REMOTE, unclean: false } },
+      'boot',
+    ],
+    [
+      'ends when that remote node is back',
+      { ...AWAITED, b: { ...REMOTE, unclean: false, online: true } },
+      'returned',
+    ],
+    [
+      'is outdated if an awaited member is no longer unclean',
+      { ...AWAITED, b: { unclean: false } },
+      'outdated',
+    ],
+    [
+      'is outdated if a lost remote node is no longer unclean',
+      { ...HELD, b: { ...REMOTE, unclean: false } },
+      'outdated',
+    ],
     ['waits on while a DC is elected', { ...HELD, quorum: false, dc: undefined }, 'pause'],
     ['is outdated after a loss of quorum', { ...HELD, quorum: false }, 'outdated'],
     ['is outdated if the node is no longer unclean', { ...HELD, b: { unclean: false } }, 'outdated'],
@@ -212,5 +233,6 @@ it('the next outage of a remote node does not inherit the time waited for a paus
 
   assert.deepEqual(listTied('a'), ['pause', 'answers', 'restart', 'boot']);
   assert.deepEqual(listTied('b'), ['restart', 'boot']);
+  assert.equal(isDelayTiedToRing('b', state, 'boot', 2 * BOOT_GRACE_MS - 1), true);
   assert.equal(isDelayTiedToRing('b', state, 'boot', 2 * BOOT_GRACE_MS), false, 'a later reboot');
 });

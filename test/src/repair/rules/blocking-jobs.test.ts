@@ -319,6 +319,32 @@ test('a job that this pass has submitted is a part of the recovery', () => {
   assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), [submitted]).jobs], [[8, 'web1']]);
 });
 
+const EMPTIES_H1: Partial<RepairJob> = {
+  status: 'unfinished',
+  source: 'gnt-ha',
+  others: ['node h1.lab.test'],
+};
+
+for (const [title, given, isGoingDown, expected] of [
+  ['other jobs give way to our migration before a reboot', { instances: ['web2'] }, true, [[7, 'web2']]],
+  ['they also give way to the job that drains the node', { instances: [] }, true, [[7, 'web1']]],
+  ['they do not give way to a maintenance of a node that stays up', {}, false, []],
+  ['they do not give way to a job for another node', { others: ['node h2.lab.test'] }, true, []],
+  ['they do not give way to a job for no node', { others: undefined }, true, []],
+  ["they do not give way to a person's job", { source: undefined }, true, []],
+  ['they do not give way to a job that has ended', { status: 'failed' }, true, []],
+] as const) {
+  test(title, () => {
+    const jobs = [repairJob(7, { ...EMPTIES_H1, ...given } as Partial<RepairJob>)];
+    const instances = [instance('stray', { primary: 'h9.lab.test' }), instance('web1')];
+    const facts = withNode(clusterOf(instances, { jobs }), 'h1.lab.test', {
+      state: 'online',
+      ...(isGoingDown && { isGoingDown }),
+    });
+    assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), []).jobs], expected);
+  });
+}
+
 const REPAIRS_OFF = { 'repairs-off': 'repairs are switched off' };
 
 const BESIDE_HAREP = {
