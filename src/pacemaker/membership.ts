@@ -129,8 +129,3 @@ export async function queryQuorum(env: Env, timeoutMs: number): Promise<QuorumAn
   }
   return { kind: 'unavailable', message: `crm_node -q: exit ${outcome.code} ${outcome.stderr.trim()}` };
 }
-
-/** Returns this node's name in Pacemaker, or undefined if Pacemaker does not answer. */
-export async function queryOwnNodeName(env: Env, timeoutMs: number): Promise<string | undefined> {
-  return (await runTool(env, ['crm_node', '--name'], timeoutMs)).value?.trim();
-}
