@@ -31,6 +31,7 @@ const OWN_USES = [
   'crm_node --list printed',
   'cibadmin --modify --allow-create --xml-pipe <<END',
   'timeout -s KILL 5 cibadmin --query',
+  'cibadmin --query --no-children >/dev/null',
   "'corosync-qdevice-tool -s | grep",
   'done; corosync-qdevice-tool -s; exit 1',
 ];
