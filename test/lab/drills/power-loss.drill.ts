@@ -42,7 +42,9 @@ drill('a fenced node is marked offline and stays offline when it rejoins', async
   assert.equal((await lab.gntJobs()).length, jobs, 'no job was submitted for a node that is back');
   assert.equal(decided().length, countBefore, 'nothing was decided about a node that is back');
   assert.equal(await blocksTraffic(lab, master), false);
-  assert.match(await lab.crmMon(), /GNH330 [^"]*gnt-ha readmit/, 'Pacemaker shows the reason and the remedy');
+  assert.match(await lab.crmMon(), /GNH330 [^"]*See: gnt-ha status/, 'Pacemaker shows the reason');
+  const status = await lab.exec(master, ['gnt-ha', 'status'], { check: false });
+  assert.match(status.stdout, /GNH330 .*gnt-ha readmit/s, 'status shows the remedy');
 
   await readmit(lab, victim);
   return { fenced: [victim], offlined: [victim] };
