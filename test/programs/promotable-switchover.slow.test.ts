@@ -188,7 +188,7 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
       assertExit(
         await world.run(AGENT, 'monitor', options),
         191,
-        new RegExp(`^${code} .*gnt-cluster queue undrain$`),
+        new RegExp(`^${code} The job queue is drained.* See: gnt-ha status$`),
       );
       luxid.drainFails = false;
       assertExit(await world.run(AGENT, 'monitor', options), 8, /^$/);

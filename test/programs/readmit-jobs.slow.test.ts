@@ -81,7 +81,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     assertExit(run, 190);
     assert.match(
       run.reason,
-      /^GNH330 h3\.lab\.test .* When it is healthy, run on the master:\s+gnt-ha readmit --bring-back h3\.lab\.test$/,
+      /^GNH330 h3\.lab\.test is back, but still offline in Ganeti.* See: gnt-ha status$/,
     );
     const calls = luxid.methods.length;
     await monitor(world);
@@ -170,7 +170,7 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
   inWorld('needs one known node name, and works only on the master', {}, async (world) => {
     await rejoined(world);
     assertExit(await world.gntHa('readmit'), 2);
-    for (const name of ['', 'h', 'h9', 'h3.lab']) {
+    for (const name of ['', 'h', 'h9', 'h3.la']) {
       const run = await world.gntHa('readmit', name);
       assert.deepEqual([run.code, /is unknown or ambiguous/.test(run.stderr)], [2, true], name);
     }
