@@ -179,17 +179,17 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
     assert.deepEqual(reported, [['--name', ATTRIBUTE, '--update', 'administrator']]);
   });
 
-  for (const [mode, code] of Object.entries({ partial: 'GNH115', full: 'GNH115' })) {
+  // Only the longer text is logged in full, with its remedy.
+  for (const [mode, reported] of Object.entries({
+    partial: /^GNH115 .*gnt-cluster queue undrain$/,
+    full: /^GNH115 The job queue is drained.* See: gnt-ha status$/,
+  })) {
     inWorld(`is undrained or reported by a promoted node in ${mode} mode`, {}, async (world) => {
       const luxid = await demoted(world);
       promotedHere(world);
       const options = { ...RECURRING, addTags: [`ocf:ganeti-master:mode:${mode}`] };
       luxid.drainFails = true;
-      assertExit(
-        await world.run(AGENT, 'monitor', options),
-        191,
-        new RegExp(`^${code} The job queue is drained.* See: gnt-ha status$`),
-      );
+      assertExit(await world.run(AGENT, 'monitor', options), 191, reported);
       luxid.drainFails = false;
       assertExit(await world.run(AGENT, 'monitor', options), 8, /^$/);
       assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
