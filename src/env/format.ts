@@ -95,7 +95,12 @@ export function replaceControlCharacters(text: string): string {
 
 /** Escapes in a JSON text what `replaceControlCharacters` would replace, so that a program reads the exact names. */
 export function escapeControlCharacters(json: string): string {
-  return json.replace(CONTROL_CHARACTERS, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return json.replace(CONTROL_CHARACTERS, toJsonEscape);
+}
+
+/** Returns the escape sequence of JSON for one UTF-16 code unit. */
+export function toJsonEscape(unit: string): string {
+  return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
 /** Joins the lines of a text, and replaces its control characters, so that it is one line of a log. */

@@ -2,6 +2,7 @@
 
 import type { GenericSchema, InferOutput } from 'valibot';
 import { tryOrUndefined } from '../env/attempt.ts';
+import { toJsonEscape } from '../env/format.ts';
 
 /** Parses JSON, or returns undefined if the text is not valid. */
 export function parseJson(text = ''): unknown {
@@ -43,6 +44,5 @@ export function asText(value: unknown): string {
  * - In a hook's output, it escapes them in a way that breaks the JSON.
  */
 export function toAsciiJson(value: unknown): string {
-  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return JSON.stringify(value).replaceAll(/[\u007f-\uffff]/g, escaped);
+  return JSON.stringify(value).replaceAll(/[\u007f-\uffff]/g, toJsonEscape);
 }
