@@ -73,8 +73,8 @@ export const NODE_HOOKS = [
   'node-remove-pre',
 ];
 
-/** The hook that seals the DRBD copies of an instance that has been stopped. */
-export const INSTANCE_STOP_HOOK = 'instance-stop-post';
+/** The hook that lists the DRBD copies of an instance whose disks have been recreated. */
+export const RECREATE_DISKS_HOOK = 'instance-recreate-disks-post';
 
 /** Installs a script that serves several hooks. */
 function stageHooks(stage: string, script: string, hooks: readonly string[]): void {
@@ -135,7 +135,7 @@ export function stageContents(
   }
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', INSTANCE_START_GATE_HOOKS);
-  stageHooks(stage, 'stop-hook', [INSTANCE_STOP_HOOK]);
+  stageHooks(stage, 'recreate-hook', [RECREATE_DISKS_HOOK]);
   linkHooks(stage);
   // No administrator must have to enable these: a node that lacks one gives no sign of that until it is too late.
   mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });

@@ -1,6 +1,7 @@
 // `gnt-ha resume`: ends pauses and the settings of Pacemaker that hold ganeti-ha back, and clears Pacemaker's failures.
 
 import { Command } from 'commander';
+import { refreshListOnNodes } from '../drbd/refresh.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { formatOperatorName } from '../env/process.ts';
@@ -134,6 +135,10 @@ async function endRestraints(
     const hasEnded = await offerToEnd(restraint, io);
     if (hasEnded) ended.push(restraint.kind);
   }
+
+  // This only saves up to 20 seconds, in which a failover of a DRBD instance would still need a consent.
+  if (ended.length > 0) await refreshListOnNodes(env);
+
   const haveAllEnded = ended.length === restraints.length;
   const code = haveAllEnded ? 0 : 1;
 

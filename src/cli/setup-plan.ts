@@ -40,6 +40,7 @@ import { listOnlineNodes, listQuorumWarningsForGroups } from '../setup/rules/rem
 import { addNewPropertyNamesToSteps, addNewPropertyNamesToXml } from '../setup/rules/renamed-properties.ts';
 import { planFileDistribution } from '../setup/rules/shared-files.ts';
 import { planClusterTagChanges } from '../setup/rules/tags.ts';
+import { planPropertyUpgrade } from '../setup/rules/versions.ts';
 import { formatWatchdogWarning, wantsQuorumDevice } from '../setup/rules/watchdog.ts';
 import { listNotificationTargets } from '../setup/settings.ts';
 import type { SetupRunWithMembershipPlan, TestedFenceDevices } from './setup-fencing.ts';
@@ -70,14 +71,16 @@ function addMode(plan: SetupPlan, cluster: SetupRunWithMembershipPlan): SetupPla
 
   const off = isArmed ? [] : planDisableFencePeerHandler(facts, facts.drbd);
   const on = isArmed ? planEnableFencePeerHandler(facts, facts.drbd) : [];
+  const upgrade = isArmed ? planPropertyUpgrade(facts, present) : [];
   return {
     outline: [
+      ...listTexts(upgrade),
       ...outline,
       ...(settings.addsDefaultPolicy ? [DEFAULT_POLICY_OUTLINE] : []),
       ...plan.outline,
       ...listTexts([...off, ...on]),
     ],
-    steps: [...first, ...off, ...disable, ...plan.steps, ...last, ...on],
+    steps: [...upgrade, ...first, ...off, ...disable, ...plan.steps, ...last, ...on],
   };
 }
 
@@ -90,6 +93,7 @@ function printLongerOutages({ io, facts, remote, settings }: SetupRunWithMembers
     tags: settings.record?.tags ?? [],
   });
   io.print(note);
+  if (facts.drbd.parameters?.isEnabled === true) io.print(STOPPED_INSTANCES_NOTE);
 }
 
 function listTexts(steps: readonly { readonly text: string }[]): readonly string[] {
@@ -295,3 +299,6 @@ function printWarnings({ facts, remote, settings, io }: SetupRunWithMembershipPl
 
 const RESTART =
   'Corosync and Pacemaker are restarted on all nodes. Ganeti and its instances keep running, but meanwhile no failure is handled.\n';
+
+const STOPPED_INSTANCES_NOTE =
+  'A stopped DRBD instance needs both its nodes for its next start. To lift that after arming: gnt-instance activate-disks INSTANCE\n';

@@ -2,15 +2,15 @@
 
 import { observeClusterForAgent } from '../cluster/observe.ts';
 import { type ClusterSnapshot, findNodesWithState } from '../cluster/rules/snapshot.ts';
+import { readListFingerprint } from '../drbd/store.ts';
 import type { Env } from '../env/env.ts';
-import { readFileOrEmpty } from '../env/process.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { probeAndFenceMissingNodes } from '../nodes/missing.ts';
 import { runNodePassOnMaster } from '../nodes/pass.ts';
 import { switchOnFencedNodes } from '../nodes/power-on.ts';
 import { readSimulatedFaults } from '../ocf/simulation.ts';
-import { CIB_FILE, queryResourcePlacement } from '../pacemaker/cib.ts';
+import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import {
   DEFAULT_STONITH_TIMEOUT_MS,
   isHeldForBoot,
@@ -27,8 +27,6 @@ const BOOT_WAIT_INTERVAL_MS = 10_000;
 
 const PLACEMENT_TIMEOUT_MS = 5_000;
 
-const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
-
 /**
  * Marks a fenced node offline if Pacemaker's clone notification about the fencing is lost.
  *
@@ -36,7 +34,7 @@ const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
  * therefore polls every second after ganeti-ha has written one of these to the CIB:
  * - The record of a delayed fencing.
  *   Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
- * - A newer-data record, which says that a DRBD primary has newer data than its lost peer.
+ * - An `ahead` entry, which says that a DRBD primary has newer data than its lost peer.
  *   Scenario: `a-record-during-a-fencing-delays-no-failover`.
  *
  * The task also stands in for the node agent while the cluster waits for a node to boot, because Pacemaker
@@ -52,7 +50,7 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
   /**
    * The monotonic time until which this task polls for a finished fencing.
    *
-   * It is set when a newer-data record of DRBD changes in the CIB. Such a change can make Pacemaker drop its
+   * It is set when the list of DRBD copies changes in the CIB. Such a change can make Pacemaker drop its
    * notification about the fencing.
    */
   #watchedUntilMs = 0;
@@ -113,7 +111,7 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
     return true;
   }
 
-  /** Rereads the fencing delays and DRBD's newer-data records, if the CIB has changed. */
+  /** Rereads the fencing delays and the list of DRBD copies, if the CIB has changed. */
   #followCib(): void {
     const env = this.#env;
     const cib = readCibFingerprint(env);
@@ -122,7 +120,7 @@ export class MarkFencedNodeOfflineTask implements PeriodicTask {
     this.#holds = readFencingDelayRecords(env);
     this.#cib = cib;
 
-    const records = (readFileOrEmpty(env, CIB_FILE).match(DRBD_RECORD) ?? []).join();
+    const records = readListFingerprint(env);
     const hasChangedRecords = this.#drbdRecords !== undefined && records !== this.#drbdRecords;
     if (hasChangedRecords) this.#watchedUntilMs = env.clock.monotonic() + DEFAULT_STONITH_TIMEOUT_MS;
     this.#drbdRecords = records;

@@ -79,7 +79,7 @@ interface SuspendedDevice {
 /**
  * Reports the devices whose I/O stays suspended. `gnt-ha status` on this node shows them even without quorum.
  *
- * @param remedy What lets this node store its records again.
+ * @param remedy What lets this node commit its entries again.
  */
 export function reportSuspendedIoAsHealthProblem(
   env: Env,

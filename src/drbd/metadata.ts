@@ -14,10 +14,7 @@ type MetaDisk = v.InferOutput<typeof DRBD_COPIES_SCHEMA>[number];
 const TIMEOUT_MS = 3_000;
 
 /** Returns the arguments with which `drbdmeta` runs a command on the metadata of a copy. */
-export function toDrbdmetaArgs(
-  { minor, metaVolume }: MetaDisk,
-  ...command: readonly string[]
-): readonly string[] {
+function toDrbdmetaArgs({ minor, metaVolume }: MetaDisk, ...command: readonly string[]): readonly string[] {
   return ['--force', String(minor), 'v08', `/dev/${metaVolume}`, 'flex-external', ...command];
 }
 

@@ -29,7 +29,7 @@ function isMigrating({ allowsTwoPrimaries, role }: LocalDevice): boolean {
  * Whether to delay the answer to a fence-peer call, because the other node of a live migration may be running
  * the guest.
  *
- * The node with the guest must be the first to record in the CIB that it has newer data. Otherwise its DRBD
+ * The node with the guest must be the first to commit its copy as ahead. Otherwise its DRBD
  * copy would count as outdated, and the guest's I/O would stay suspended.
  * Drill: `drbd-suspension`.
  */

@@ -1,6 +1,6 @@
 // Installs and removes our DRBD usermode helper, and switches the fencing policy of the running devices.
 
-import { type Attempt, DONE } from '../env/attempt.ts';
+import { type Attempt, DONE, runUntilFailure } from '../env/attempt.ts';
 import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_HELPER_PATH } from '../env/paths.ts';
@@ -113,7 +113,7 @@ export async function disableFencePeerHandler(
   if (siteHelper === undefined) return DONE;
 
   const withPolicy = devices.filter(({ hasPolicy }) => hasPolicy);
-  const steps = [
+  return await runUntilFailure([
     () => env.files.remove(MODPROBE_FILE),
     () => setPolicy(env, withPolicy, 'dont-care'),
     // Resume even the devices that did not look suspended, because they may have lost their peers since their
@@ -121,13 +121,7 @@ export async function disableFencePeerHandler(
     () => runOnEach(env, withPolicy, (minor) => ['resume-io', minor]),
     () => setKernelHelper(env, siteHelper),
     () => env.files.remove(DRBD_HELPER_PATH),
-  ];
-
-  for (const step of steps) {
-    const attempt = await step();
-    if (attempt.kind === 'failed') return attempt;
-  }
-  return DONE;
+  ]);
 }
 
 function setPolicy(env: Env, devices: readonly ConfiguredDrbdDevice[], policy: string): Promise<Attempt> {

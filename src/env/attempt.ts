@@ -58,3 +58,14 @@ export function tryOrUndefined<T>(call: () => T): T | undefined {
     return undefined;
   }
 }
+
+/** Runs the steps in their order, and returns the first failure without running the rest. */
+export async function runUntilFailure(
+  steps: readonly (() => Attempt | Promise<Attempt>)[],
+): Promise<Attempt> {
+  for (const step of steps) {
+    const attempt = await step();
+    if (attempt.kind === 'failed') return attempt;
+  }
+  return DONE;
+}

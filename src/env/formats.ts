@@ -1,5 +1,7 @@
 // The format versions of all that ganeti-ha stores beyond an upgrade, and the migrations between them.
 
+import { migrateDrbdProperties, migrateDrbdState } from './migrations.ts';
+
 type Migration = (older: unknown) => object;
 
 /**
@@ -13,14 +15,14 @@ const MIGRATIONS = {
   setup: [],
   logbook: [],
   event: [],
-  drbd: [],
+  drbd: [migrateDrbdState],
   shunned: [],
   'queue-drain': [],
   'repair-command': [],
   'fault-reports': [(reports) => ({ reports })],
   'known-offline': [(serial) => ({ serial })],
   /** Our set of cluster properties in Pacemaker, as one object. */
-  properties: [],
+  properties: [migrateDrbdProperties],
 } satisfies Record<string, readonly Migration[]>;
 
 export type StoredKind = keyof typeof MIGRATIONS;

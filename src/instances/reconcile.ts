@@ -89,7 +89,7 @@ export async function reconcileInstances(
     env,
     attributeActionToFencedNodes(permissionContext),
   );
-  const needsFollowUp = hasDoubtfulJobs || woken.length > 0;
+  const needsFollowUp = hasDoubtfulJobs || woken.length > 0 || isIdleInstanceBeingMoved(snapshot);
 
   const repairable = request.instances.filter(({ name }) => request.repairable.has(name));
   const endedTransfers = await abortMigrationsToDeadNodes(
@@ -120,6 +120,15 @@ export async function reconcileInstances(
 
   if (needsFollowUp || interrupted.length > 0) return true;
   return jobs.some(({ kind, instance }) => findDelayMs(kind, instance) < SOON_MS);
+}
+
+/** Whether a job is moving a DRBD instance without a guest. The end of that job changes nothing that is watched. */
+function isIdleInstanceBeingMoved({ jobs, instances }: InstancesSnapshot): boolean {
+  const moves = jobs.filter(
+    ({ opcodes, isWaiting }) => opcodes.includes('OP_INSTANCE_FAILOVER') && !isWaiting,
+  );
+  const moved = moves.flatMap((job) => job.instances).map((name) => instances.get(name));
+  return moved.some((observed) => observed?.hasMovedSinceListing && observed.guests.length === 0);
 }
 
 function permissionContextFor(
@@ -158,7 +167,7 @@ async function planMirrorJobs(
   snapshot: InstancesSnapshot,
   request: ReconcileRequest,
 ): Promise<readonly ReconcileJob[]> {
-  const { instances, access, records } = snapshot;
+  const { instances, access, list } = snapshot;
   const isReachable = createReachableTest(snapshot);
   const jobsOf = groupJobsByInstance(snapshot.jobs);
   const isStaying = await createStayingTest(request);
@@ -194,7 +203,7 @@ async function planMirrorJobs(
       ...observed,
       primary,
       isActive: access?.config.instance(name)?.object.disks_active !== false,
-      hasHandler: records?.siteHelper !== undefined,
+      hasHandler: list?.siteHelper !== undefined,
       hasFailedMigration: findFailedMigration(movesOf.get(name) ?? []) !== undefined,
     });
     if (kind !== undefined) jobs.push({ kind, instance });

@@ -1,9 +1,10 @@
 // The maintenance daemon's task that polls all nodes for changes in their guests and mirrors.
 
+import { readListFingerprint } from '../drbd/store.ts';
 import type { Env } from '../env/env.ts';
 import type { NodeWithInstances } from '../ganeti/guest-config.ts';
 import { listRunningOpcodes } from '../ganeti/jobs.ts';
-import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
+import { readCibFingerprint, readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import {
   askNodeForGuestsAndMirrors,
@@ -65,6 +66,8 @@ export class InstancePollTask
   /** Whether a node that is not proven dead failed to answer during the last repair pass. */
   #hasSilentNode = false;
   #ring: ReturnType<typeof readCorosyncRingFingerprint> | undefined;
+  #cib: string | undefined;
+  #list: string | undefined;
 
   constructor(env: Env) {
     this.#env = env;
@@ -87,6 +90,7 @@ export class InstancePollTask
   isDue(): boolean {
     if (this.#access === undefined) return false;
     this.#watchMigrations();
+    this.#watchList();
 
     const nowMs = this.#env.clock.monotonic();
     const ring = readCorosyncRingFingerprint(this.#env);
@@ -128,6 +132,20 @@ export class InstancePollTask
 
     if (this.#wasMigrating && !isMigrating) this.changes += 1;
     this.#wasMigrating = isMigrating;
+  }
+
+  /** Begins a round when the list of DRBD copies changes, because it decides which guests are protected. */
+  #watchList(): void {
+    const cib = readCibFingerprint(this.#env);
+    if (cib === this.#cib) return;
+    this.#cib = cib;
+
+    const list = readListFingerprint(this.#env);
+    if (list !== (this.#list ?? '')) {
+      this.#hasUncountedChange = true;
+      this.#dueMs = 0;
+    }
+    this.#list = list;
   }
 
   /**

@@ -4,7 +4,7 @@ import { observeClusterForCli } from '../cluster/observe.ts';
 import { askIfNodesAreUp } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { isFencingOn } from '../cluster/rules/snapshot.ts';
-import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
+import { type Attempt, DONE, failure, type Result, runUntilFailure } from '../env/attempt.ts';
 import { shell } from '../env/quote.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
@@ -54,11 +54,7 @@ export async function readmit(session: NodeMaintenanceSession): Promise<Attempt>
     return await applyChangeThroughLuxid(session, (call) => confirmInService(call, session));
   }
 
-  for (const step of steps) {
-    const attempt = await step();
-    if (attempt.kind === 'failed') return attempt;
-  }
-  return DONE;
+  return await runUntilFailure(steps);
 }
 
 /** Returns the node's name in Pacemaker if it was fenced and is still silent, and otherwise undefined. */

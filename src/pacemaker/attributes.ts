@@ -37,6 +37,9 @@ export const MASTER_HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 /** The attribute by which a successor claims the master role. A cut-off member consents by copying it. */
 export const MASTER_CLAIM_ATTRIBUTE = 'ganeti-master-claim';
 
+/** The attribute of a node that has been in a majority since its Pacemaker started. See `hasAllEntries`. */
+export const SEEN_MAJORITY_ATTRIBUTE = 'ganeti-seen-majority';
+
 export const CRM_TIMEOUT_MS = 10_000;
 
 /** Whether the connection to a remote node is disabled. Returns false if Pacemaker does not answer. */

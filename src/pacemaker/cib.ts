@@ -2,7 +2,7 @@
 
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { migrateStored } from '../env/formats.ts';
+import { getCurrentFormat, migrateStored } from '../env/formats.ts';
 import { parseDuration } from '../env/typed-times.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
@@ -368,14 +368,19 @@ export const PROPERTY_PREFIX = 'ganeti-ha-';
 /** The property with the format version of all our properties. Without it, they have format 1. */
 export const FORMAT_PROPERTY = `${PROPERTY_PREFIX}format`;
 
+type Properties = Readonly<Record<string, string>>;
+
+/** Reads ganeti-ha's cluster properties, converted to the current format. */
+export async function queryGanetiHaProperties(env: Env, timeoutMs: number): Promise<Result<Properties>> {
+  const stored = await queryStoredProperties(env, timeoutMs);
+  return stored.kind === 'ok' ? migrateProperties(stored.value) : stored;
+}
+
 /**
- * Reads ganeti-ha's cluster properties from this node's live CIB. cib.xml is not used, because it is outdated
- * if the disk is full.
+ * Reads ganeti-ha's cluster properties from this node's live CIB, as they are stored. cib.xml is not used,
+ * because it is outdated if the disk is full.
  */
-export async function queryGanetiHaProperties(
-  env: Env,
-  timeoutMs: number,
-): Promise<Result<Record<string, string>>> {
+export async function queryStoredProperties(env: Env, timeoutMs: number): Promise<Result<Properties>> {
   const read = await queryXml(env, ['cibadmin', '--query', '--local', '--scope', 'crm_config'], timeoutMs);
   if (read.kind === 'failed') return read;
   if (read.value.name !== 'crm_config') return failure('cibadmin printed no crm_config');
@@ -384,10 +389,19 @@ export async function queryGanetiHaProperties(
     .filter(({ attributes }) => attributes.id === PROPERTY_SET_ID)
     .flatMap((set) => childrenOf(set, 'nvpair'))
     .map(({ attributes: { name = '', value = '' } }) => [name, value]);
-  const { [FORMAT_PROPERTY]: format = '1', ...stored } = Object.fromEntries(pairs);
+  return { kind: 'ok', value: Object.fromEntries(pairs) };
+}
 
+/** Whether the properties are stored in the current format, which every node then knows. */
+export function hasCurrentFormat(properties: Properties): boolean {
+  return properties[FORMAT_PROPERTY] === String(getCurrentFormat('properties'));
+}
+
+/** Converts the stored properties. `FORMAT_PROPERTY` keeps its value, to show what is stored. */
+export function migrateProperties(stored: Properties): Result<Properties> {
+  const format = stored[FORMAT_PROPERTY] ?? '1';
   const properties = migrateStored('properties', { ...stored, format: Number(format) });
-  if (properties !== undefined) return { kind: 'ok', value: properties as Record<string, string> };
+  if (properties !== undefined) return { kind: 'ok', value: properties as Properties };
   return failure(`the records in Pacemaker have format ${format}, which needs a newer version of ganeti-ha`);
 }
 

@@ -19,7 +19,7 @@ const NODED_CALLS =
   /^\/(version|master_node_name|node_verify|node_info|instance_list|vg_list|extstorage_diagnose|get_file_info|hooks_runner)$/;
 
 /** The hooks and variables that change something on a node. */
-const ACTING_HOOKS = /maintd-(repair|shun)|close-transfers|end-backup|accept-outdated|equalize-copies/;
+const ACTING_HOOKS = /maintd-(repair|shun)|close-transfers|end-backup|accept-outdated/;
 
 /** The state of repairs in the tags that harep uses for it. */
 const RECORDS = [`${AUTOREPAIR_PREFIX}result:`, `${AUTOREPAIR_PREFIX}pending:`, 'ocf:repair:start:'];
@@ -27,9 +27,7 @@ const RECORDS = [`${AUTOREPAIR_PREFIX}result:`, `${AUTOREPAIR_PREFIX}pending:`, 
 function isQuestion(line: string): boolean {
   return (
     PROGRAMS.test(line.replace(/ .*/s, '')) ||
-    /^(drbdsetup show all$|drbdmeta .* (dstate|get-gi|dump-md)$|\S+ --version|stonith_admin --list)/.test(
-      line,
-    )
+    /^(drbdsetup show all$|drbdmeta .* dstate$|\S+ --version|stonith_admin --list)/.test(line)
   );
 }
 

@@ -99,8 +99,11 @@ const SCENARIOS: Readonly<
   'end-guest': { automatic: 'instances/a-migration-typed-by-hand-is-adopted-without-a-repair-tag' },
   'wake-guest': { automatic: 'instances/a-guest-that-our-migration-has-frozen-is-woken' },
   'end-second-copy': { person: 'instances/a-second-copy-on-a-node-that-returns-is-the-first-problem' },
-  'choose-copy': { automatic: TWO_COPIES, person: TWO_COPIES },
-  'seal-copies': { automatic: 'drbd/a-stopped-instance-that-was-moved-starts-without-its-old-node' },
+  'choose-copy': {
+    automatic: 'instances/with-prefer-availability-an-instance-fails-over-to-its-old-copy',
+    person: TWO_COPIES,
+  },
+  'mark-given-up': { automatic: 'drbd/a-consent-is-final-although-the-other-node-returns-first' },
   'remove-volume': { person: 'maintenance/readmit-brings-back-what-a-failure-took-and-removes-old-volumes' },
   'react-to-fault': { automatic: 'incidents/repair-commands-run-on-one-node-at-a-time' },
   'block-dead-node': { automatic: MASTER_DIES },

@@ -42,10 +42,10 @@ it('only the writes of our own records leave src/permissions without a row of th
 });
 
 it('the actions that nothing forbids are imported only by the code that they are meant for', () => {
-  assertUsers(/permissions\/orders\.ts/, 'drbd/metadata drbd/seal instances/node-hook');
+  assertUsers(/permissions\/orders\.ts/, 'drbd/metadata instances/node-hook');
   assertUsers(
     /permissions\/drbd\.ts/,
-    'drbd/devices drbd/usermode-helper drbd/migration drbd/sync maintenance/shutdown',
+    'drbd/answer drbd/devices drbd/usermode-helper drbd/migration maintenance/shutdown',
   );
 });
 
@@ -56,14 +56,14 @@ describe('outside src/permissions and the changes folders', () => {
       /\b(runTool|queryXml)\b|\.run\(|\benv\.run\b|Env[,[][^>]*'run'|\brun\(\{|\{[\w, ]*\brun\b[\w, ]*\}(: Env| = \S*env)/,
       // They only ask questions.
       `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
-      drbd/migration drbd/seal fencing/power-status pacemaker/attributes pacemaker/cib pacemaker/crm-mon
+      drbd/migration fencing/power-status pacemaker/attributes pacemaker/cib pacemaker/crm-mon
       pacemaker/failure-detection pacemaker/fencing pacemaker/cancelled-monitors pacemaker/membership pacemaker/quorum
       pacemaker/scheduler maintenance/shutdown placement/observe setup/observe check/ceph-daemons
       ganeti/storage-probe setup/corosync-test setup/own-repairs`,
       // They pass on what their callers give them, or have a `run` of their own.
       'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
       // They start our own programs, reload our unit files, or deliver our messages.
-      'master/maintd master/no-voting notify/deliver ocf/log setup/hook shunning/drop-ins',
+      'agents/ganeti-hook master/maintd master/no-voting notify/deliver ocf/log setup/hook shunning/drop-ins',
       // They act for Pacemaker's fencer, or for the master, which has asked the table.
       'fencing/oob-program incidents/node-hook shunning/lists',
       // It asks the table before each step.
@@ -107,8 +107,8 @@ it('only these files test the mode themselves, to describe it or to choose what 
   const allowed =
     `check/rules/drbd check/rules/fencing cli/setup cli/setup-undo cluster/node-pass-cache cluster/rules/config-forks
     cluster/rules/pass-settings cluster/rules/protection cluster/rules/successors instances/observe
-    maintenance/online nodes/rules/problems setup/rules/default-policy setup/rules/mode
-    setup/rules/not-in-force setup/rules/rearming`.split(/\s+/);
+    maintenance/online nodes/rules/problems repair/rules/prediction setup/rules/default-policy
+    setup/rules/mode setup/rules/not-in-force setup/rules/rearming`.split(/\s+/);
   assert.deepEqual(
     found.filter((file) => !file.startsWith('src/permissions/')).toSorted(),
     allowed.map((name) => `src/${name}.ts`).toSorted(),

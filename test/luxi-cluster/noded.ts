@@ -1,7 +1,7 @@
 // What the nodes of the cluster behind this luxid answer about their guests and mirrors.
 
 import * as v from 'valibot';
-import type { ConnectionHistory } from '../../src/drbd/rules/connection-history.ts';
+import { getCurrentFormat } from '../../src/env/formats.ts';
 import type { GuestsHookRequest, ShellAnsweredHookRequest } from '../../src/ganeti/guests-hook.ts';
 import type { NodedAnswer } from '../programs/noded-server.ts';
 import { type Cluster, type ClusterInstance, type ClusterNode, isAnswering, type Qemu } from './cluster.ts';
@@ -76,11 +76,11 @@ function formatHookOutput(
   const complete = (...lines: readonly string[]): string => [...lines, 'complete'].join('\\n');
   if (kind === 'take-fingerprint') return complete(...guests.map(({ name }) => name), ...devices);
   if (kind === 'report-guests') return JSON.stringify({ guests, userDown: [], poweredOff: [] });
+  if (kind === 'report-format') return JSON.stringify({ format: getCurrentFormat('properties') });
   if (kind !== 'report-mirrors') {
     return JSON.stringify({ incomplete: [], outdated: [], kind: 'ended', count: 0 });
   }
-  const minors = Object.fromEntries(ends.map(({ minor, witness }) => [minor, witness]));
-  return complete(...devices, JSON.stringify({ minors }));
+  return complete(...devices);
 }
 
 function killProcess(instance: ClusterInstance, node: ClusterNode): void {
@@ -97,27 +97,18 @@ interface End {
   readonly minor: number;
   /** The connection and the roles, as in /proc/drbd. A stopped instance has no device. */
   readonly state?: string;
-  readonly witness: ConnectionHistory;
 }
 
-/**
- * The disks of an instance are active while it runs. A node that does not answer counts as fenced, so its peers have kept
- * their connections to the end. A test that wants a doubtful copy cuts the mirror.
- */
+/** The disks of an instance are active while it runs. */
 function listEnds(cluster: Cluster, node: ClusterNode): readonly End[] {
   return cluster.instances.flatMap(({ pnode, snode, running, processes, isMirrorCut }, minor): End[] => {
     if (snode === undefined || ![pnode, snode].includes(node.name)) return [];
-    if (!running && processes.size === 0) return [{ minor, witness: { connectedMs: CONNECTED_MS } }];
+    if (!running && processes.size === 0) return [{ minor }];
     const [role, peerRole, peer] =
       pnode === node.name ? ['Primary', 'Secondary', snode] : ['Secondary', 'Primary', pnode];
     if (!isMirrorCut && isAnswering(cluster.node(peer))) {
-      return [
-        { minor, state: `cs:Connected ro:${role}/${peerRole}`, witness: { connectedMs: CONNECTED_MS } },
-      ];
+      return [{ minor, state: `cs:Connected ro:${role}/${peerRole}` }];
     }
-    const witness = { connectedMs: CONNECTED_MS, end: isMirrorCut ? 'lost' : 'fenced' } as const;
-    return [{ minor, state: `cs:StandAlone ro:${role}/Unknown`, witness }];
+    return [{ minor, state: `cs:StandAlone ro:${role}/Unknown` }];
   });
 }
-
-const CONNECTED_MS = 1_700_000_000_000;

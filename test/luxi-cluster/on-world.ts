@@ -6,6 +6,7 @@ import type { World } from '../programs/world.ts';
 import { type Cluster, isAnswering } from './cluster.ts';
 import { formatConfigData } from './config-data.ts';
 import type { ClusterDescription } from './description.ts';
+import { formatListOfCopies } from './list-of-copies.ts';
 import { answerOnNode } from './noded.ts';
 import type { JobQueue } from './queue.ts';
 import { type LuxiCluster, type LuxiClusterOptions, luxiCluster } from './server.ts';
@@ -19,7 +20,10 @@ export interface ClusterOnWorld extends LuxiCluster {
   noded(node: string): NodedServer;
 }
 
-/** config.data and the nodes follow the cluster at each call of luxid. So they also show what a test has changed. */
+/**
+ * config.data, the list of DRBD copies and the nodes follow the cluster at each call of luxid. So they also show
+ * what a test has changed.
+ */
 export async function clusterOnWorld(
   world: Pick<World, 'root' | 'put' | 'address'>,
   description: ClusterDescription,
@@ -29,7 +33,10 @@ export async function clusterOnWorld(
   let following = Promise.resolve();
   const follow = async (): Promise<void> => {
     const text = formatConfigData(cluster, world.address);
-    if (text !== written) world.put(`${DATA}/config.data`, text);
+    if (text !== written) {
+      world.put('/answers/cibadmin', formatListOfCopies(cluster));
+      world.put(`${DATA}/config.data`, text);
+    }
     written = text;
     // A dead node accepts no connection.
     for (const node of cluster.nodes) await noded(node.name)[isAnswering(node) ? 'open' : 'close']();

@@ -38,7 +38,7 @@ const SHARING = new Map([
     ['pre', 'post'].map((phase) => [`node-${name}-${phase}.d/ganeti-ha`, 'ganeti-hook'] as const),
   ),
   ['cluster-rename-post.d/ganeti-ha', 'ganeti-hook'],
-  ['instance-stop-post.d/ganeti-ha', 'stop-hook'],
+  ['instance-recreate-disks-post.d/ganeti-ha', 'recreate-hook'],
 ]);
 
 describe('the Debian package', () => {
@@ -120,7 +120,7 @@ describe('the Debian package', () => {
       './usr/share/ganeti-ha/second-password',
       './usr/share/ganeti-ha/setup.example.yaml',
       './usr/share/ganeti-ha/setup.schema.json',
-      './usr/share/ganeti-ha/stop-hook',
+      './usr/share/ganeti-ha/recreate-hook',
       './usr/share/ganeti-ha/storage-probe',
       './usr/share/lintian/overrides/ganeti-ha',
       './usr/share/man/man7/ocf_ganeti_ganeti-master-promotable.7.gz',

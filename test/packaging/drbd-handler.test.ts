@@ -134,7 +134,7 @@ describe("DRBD's handler", { timeout: 240_000 }, () => {
     await until(() => lines('/events').join() === 'fence-peer resource0', signal);
   });
 
-  test('has the record of a promotion removed as soon as the device has connected', async ({ signal }) => {
+  test('has a promoted mirror listed as soon as the device has connected', async ({ signal }) => {
     const { root, run, script, lines, answerWith } = await makeNode();
     answerWith('allow');
     script('/proc/drbd', ' 0: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----');
@@ -144,13 +144,13 @@ describe("DRBD's handler", { timeout: 240_000 }, () => {
     await until(() => lines('/starts').at(-1) === 'cleaned', signal);
   });
 
-  test('has the records removed after a resync, but does not let DRBD wait for that', async ({ signal }) => {
+  test('has the mirror listed after a resync, but does not let DRBD wait for that', async ({ signal }) => {
     const { root, run, script, lines, recordEvents } = await makeNode();
     recordEvents();
     script(BINARY, `${waitFor(root, '/go')}; echo "$*" >>${root}/starts`);
     assert.deepEqual([await run('unfence-peer'), lines('/events')], [9, ['unfence-peer resource0']]);
     script('/go', '');
-    await until(() => lines('/starts').join() === 'ganeti-drbd answer', signal);
+    await until(() => lines('/starts').join() === 'ganeti-drbd sync', signal);
   });
 });
 

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { DRBD_HELPER_PATH, DRBD_METADATA_LOCKS_DIR, DRBD_TWO_PRIMARIES_DIR } from '../../src/env/paths.ts';
+import { DRBD_FREE_DIR, DRBD_HELPER_PATH, DRBD_TWO_PRIMARIES_DIR } from '../../src/env/paths.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const SCRIPT = readFileSync(join(import.meta.dirname, '../../agents/drbd/drbdsetup-84'), 'utf8');
@@ -93,13 +93,11 @@ for (const command of [
   });
 }
 
-test('a disk is attached only when no living process changes metadata', () => {
+test('a resource is no longer free once it is connected anew', () => {
   const { root, run, script } = makeNode([], 0);
-  script(`${DRBD_METADATA_LOCKS_DIR}/7`, '');
-  writeFileSync(`${root}${DRBD_METADATA_LOCKS_DIR}/7`, '77 1\n');
-  script('/proc/77/stat', '');
-  script('/bin/sleep', 'echo pause >>calls; rm -r proc/77');
-  assert.deepEqual(run('attach 7 data').calls, ['pause', 'attach 7 data']);
+  for (const minor of [1, 7]) script(`${DRBD_FREE_DIR}/resource${minor}`, '');
+  run('connect resource1 a b');
+  assert.deepEqual(readdirSync(root + DRBD_FREE_DIR), ['resource7']);
 });
 
 test('a resource of the site keeps its own policy', () => {

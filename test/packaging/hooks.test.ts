@@ -17,7 +17,6 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeEach, describe, type TestContext, test } from 'node:test';
 import {
-  DRBD_CONNECTION_HISTORY_FILE,
   DRBD_STATE_FILE,
   GANETI_DATA_DIR,
   GANETI_DIRS_ENSURED_FILE,
@@ -244,24 +243,21 @@ describe('the fingerprint of guests and mirrors', () => {
 describe('the report of the DRBD devices', () => {
   const STATE = ' 0: cs:SyncSource ro:Primary/Secondary ds:UpToDate/Inconsistent C r-----';
   const PROGRESS = "\t[=>..................] sync'ed: 12.5% (896/1024)M";
-  const WITNESS = '{"minors":{"0":{"connectedMs":5}}}';
-  const MEMORY = '{"unrecorded":{"web.disk0_data":5}}';
+  const MEMORY = '{"format":2,"ahead":{"web.disk0_data":5}}';
   const report = (): string => runGuestsHook('report-mirrors');
 
   beforeEach(() => {
     script(BINARY, 'exit 65');
-    for (const path of ['/proc/drbd', DRBD_CONNECTION_HISTORY_FILE, DRBD_STATE_FILE]) {
+    for (const path of ['/proc/drbd', DRBD_STATE_FILE]) {
       rmSync(root + path, { recursive: true, force: true });
     }
   });
 
   test('has the states, the progress and what the node remembers, and needs no start of the binary', () => {
     script('/proc/drbd', `version: 8.4.11\n${STATE}\n    ns:4 nr:0 dw:4 dr:0\n${PROGRESS}`);
-    script(DRBD_CONNECTION_HISTORY_FILE, '');
-    writeFileSync(root + DRBD_CONNECTION_HISTORY_FILE, `${WITNESS}\n`);
     script(DRBD_STATE_FILE, '');
     writeFileSync(root + DRBD_STATE_FILE, MEMORY);
-    assert.equal(report(), `${STATE}\n${PROGRESS}\n${WITNESS}\n${MEMORY}\ncomplete\n`);
+    assert.equal(report(), `${STATE}\n${PROGRESS}\n${MEMORY}\ncomplete\n`);
   });
 
   test('is complete and empty without the module, and without a device', () => {

@@ -286,17 +286,6 @@ describe('the decision of the hook', () => {
   });
 });
 
-it('a luxid that is too slow keeps the gate closed only for callers of RAPI', async () => {
-  const answerTo = async (reason: readonly unknown[]): Promise<string> => {
-    const call = prepare({ ...START, op: { reason } });
-    const real = createRealEnv({ ...buildHookVariables(call), GANETI_HA_ROOT: root }, () => {});
-    const connectUnix = async () => ({ kind: 'failed', code: 'ETIMEDOUT', message: '' }) as const;
-    return (await runOpcodeSafetyGate({ ...real, net: { ...real.net, connectUnix } }, 'web', true)).kind;
-  };
-  assert.equal(await answerTo(toRapiReason('')), 'refusal');
-  assert.equal(await answerTo([['gnt:watcher', '', 0]]), 'nothing');
-});
-
 describe('the hook', () => {
   it('lets a start pass if the gate allows it, is broken, or is missing', () => {
     const call = prepare({ ...START, files: pass('doubt web') });

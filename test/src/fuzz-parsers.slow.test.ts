@@ -11,8 +11,7 @@ import { parseLocalFencingHistory } from '../../src/cluster/rules/parse-observat
 import { readSetting, SETTING_KEYS } from '../../src/cluster/rules/setting-tags.ts';
 import { SETTINGS } from '../../src/cluster/rules/settings.ts';
 import { parseDevices, parseSettings } from '../../src/drbd/rules/device.ts';
-import { parseGeneration } from '../../src/drbd/rules/generation.ts';
-import { parseDrbdCibState } from '../../src/drbd/rules/newer-data-records.ts';
+import { parseCopyList } from '../../src/drbd/rules/properties.ts';
 import type { Env } from '../../src/env/env.ts';
 import { parseParameterLines } from '../../src/fencing/parameters.ts';
 import { queryJobs, readJobFailure } from '../../src/ganeti/job.ts';
@@ -224,12 +223,12 @@ fuzz('the logbook', LOGBOOK, (value) => mergeLogbooks(EMPTY_LOGBOOK, parseLogboo
 fuzz("crm_mon's output", mutate(...filesOf('test/fixtures/crm_mon/*.xml').map(readText)), parseClusterState);
 
 const PROPERTIES = fc.dictionary(
-  mutate('pause-1', 'drbd-ahead-abc.disk0_data', 'drbd-guard-h1', 'drbd-helper'),
+  mutate('pause-1', 'drbd-ahead-abc.disk0_data', 'drbd-list-h1', 'drbd-helper'),
   mutate('h1 1700000000 3 x', '{"untilMs":1,"by":"a"}'),
 );
 
 fuzz('cluster properties', PROPERTIES, (properties) => {
-  parseDrbdCibState(properties);
+  parseCopyList(properties, 'complete');
   parseOverridesFromProperties(properties);
   for (const text of Object.values(properties)) parseFencingDelayRecord(text);
 });
@@ -243,7 +242,6 @@ const DRBD_OUTPUT = mutate(
 fuzz("DRBD's output", DRBD_OUTPUT, (text) => {
   parseDevices(text);
   parseSettings(text);
-  parseGeneration(text);
 });
 
 /** The example file with all its settings switched on, and without its comments. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { INSTANCE_START_GATE_HOOKS } from '../../../src/ganeti/job-preconditions.ts';
 import { NODED_PORT } from '../../../src/ganeti/noded.ts';
-import { INSTANCE_STOP_HOOK, NODE_HOOKS } from '../../deb/contents.ts';
+import { NODE_HOOKS, RECREATE_DISKS_HOOK } from '../../deb/contents.ts';
 import { designsSection } from './ganeti-designs.ts';
 import { code, definitions, page } from './markdown.ts';
 
@@ -69,11 +69,11 @@ export function interfacesPage(): string {
     '## Hooks',
     'The package links its hooks into `/etc/ganeti/hooks`. They report node changes to Pacemaker and refuse dangerous jobs. On a cluster without Pacemaker, the `master-ip-turnup` hook starts the maintenance daemon if you have enabled its service.',
     `Node hooks: ${NODE_HOOKS.map(code).join(', ')}.`,
-    `Instance hooks: ${[...INSTANCE_START_GATE_HOOKS, INSTANCE_STOP_HOOK].map(code).join(', ')}.`,
+    `Instance hooks: ${[...INSTANCE_START_GATE_HOOKS, RECREATE_DISKS_HOOK].map(code).join(', ')}.`,
     '### A Ganeti command is refused',
     'The node hooks refuse to set a running cluster member offline, or to remove, drain or demote the only other master candidate. They also refuse to add a node that lacks the package or a fence device, and to remove a member while another is down or while the watchdog needs its vote.',
     'The instance hooks refuse a start, failover or migration that could run an instance twice, or start it on an outdated or incomplete DRBD copy. They also refuse on a master that another node has replaced.',
-    'If Pacemaker does not answer, the hooks still refuse when another node runs the instance, or is online and may have received it in a failed migration. If ganeti-ha itself does not answer, they let your job proceed.',
+    'While Pacemaker does not answer, the instance hooks also refuse a job that would start a guest away from a silent node, or on a DRBD copy without its peer. If ganeti-ha itself does not answer, they let your job proceed. `journalctl -t ganeti-hook` lists the jobs that have passed unchecked.',
     'To override a refusal, add `--reason=ha-force` to the Ganeti command. **This can corrupt or lose data**, so read the message first. The override has no effect through RAPI, on a node that is shutting down, or on a copy that DRBD itself refuses.',
     'Ganeti runs no hook for `gnt-node powercycle` or `gnt-node power --ignore-status`. Pacemaker treats the result as a failure and fences the node.',
     '### Hooks are missing',

@@ -1,7 +1,7 @@
 // The facts from which `gnt-ha check` evaluates its checks.
 
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { DrbdCibState } from '../../drbd/rules/newer-data-records.ts';
+import type { CopyList } from '../../drbd/rules/list.ts';
 import type { Result } from '../../env/attempt.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { JobQueueProgress } from '../../ganeti/job-queue.ts';
@@ -101,10 +101,10 @@ export interface MasterOnlyFacts {
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
   /**
-   * The newer-data records in the CIB, which say which DRBD copies have writes that their peers lack.
+   * The `ahead` entries in the CIB, which say which DRBD copies have writes that their peers lack.
    * Undefined if Pacemaker does not answer.
    */
-  readonly drbdRecords: DrbdCibState | undefined;
+  readonly drbdList: CopyList | undefined;
 }
 
 /** The paths at which Pacemaker looks for the OCF resource agents of the master role. */

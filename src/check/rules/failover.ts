@@ -146,6 +146,9 @@ export const REMEDY_BY_FAILOVER_RISK: Readonly<Record<FailoverRisk, Remedy>> = {
     'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
   ),
   'mirror-behind': advise('Wait for the resync. If there is none, run', 'gnt-ha why INSTANCE'),
+  'needs-consent': advise(
+    'That ends within 20 seconds after planned work. Otherwise see the checks "drbd" and "pause"',
+  ),
   'new-mirror': advise('Wait for the copy. See', 'gnt-job list --running'),
   'no-secondary': advise('Bring the secondary node back', 'gnt-ha readmit --bring-back NODE'),
   'repair-failed': advise('For the error and its remedy, run', 'gnt-ha why INSTANCE'),

@@ -190,10 +190,16 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
     return findUnknownDevices(facts.plans) ?? ok('no node depends on its own BMC alone');
   }
 
+  // One of two nodes may write alone only once it has fenced the other, even with a quorum device.
+  const canFreeze = facts.corosyncNodes.length === 2 && facts.master?.drbd?.isEnabled === true;
+  const freeze = canFreeze
+    ? '. The DRBD guests of the other node also freeze until you run gnt-ha recover'
+    : '';
+
   return warningUnlessAccepted(
     facts,
     'bmc-only',
-    `only a BMC can fence ${formatTruncatedList(nodes)}. If a node loses power, so does its BMC, and its instances stay down`,
+    `only a BMC can fence ${formatTruncatedList(nodes)}. If a node loses power, so does its BMC, and its instances stay down${freeze}`,
     advise('Add a second device to fencing.devices, or run', 'gnt-ha setup --set fencing.watchdog=true'),
   );
 }

@@ -511,14 +511,24 @@ export function predictRecovery(facts: CheckFactsOnMaster, failure: SimulatedFai
 
   const instances = predictInstanceRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const { instance, from } = prediction;
+
+    // A DRBD guest needs a consent whenever no failover could follow, so name the cause of that instead.
+    const isSymptom = prediction.kind === 'stays-down' && prediction.risk === 'needs-consent';
+    if (sharedRisk !== undefined && (prediction.kind === 'fails-over' || isSymptom)) {
+      return {
+        instance,
+        from,
+        to: null,
+        because: ALL_FAILOVER_RISK_TEXTS[sharedRisk],
+        protection: sharedRisk,
+      };
+    }
     if (prediction.kind === 'stays-down') {
       const protection = isAccepted(prediction) ? 'accepted' : prediction.risk;
       return { instance, from, to: null, because: prediction.because, protection };
     }
 
-    return sharedRisk === undefined
-      ? { instance, from, to: prediction.to, because: prediction.broken, protection: atBest }
-      : { instance, from, to: null, because: ALL_FAILOVER_RISK_TEXTS[sharedRisk], protection: sharedRisk };
+    return { instance, from, to: prediction.to, because: prediction.broken, protection: atBest };
   });
 
   return {

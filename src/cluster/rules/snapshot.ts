@@ -55,6 +55,8 @@ export interface RejoinedNodeHealthReport {
     | { readonly kind: 'failed'; readonly message: string };
   /** Whether confd on the node answered. */
   readonly confd: boolean;
+  /** Whether the node has confirmed that its version of ganeti-ha knows our records. */
+  readonly isUpgraded: boolean;
   /** The primary node of each instance. Instances that Ganeti does not know are not included. */
   readonly primaries: ReadonlyMap<string, string>;
 }

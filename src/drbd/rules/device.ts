@@ -60,8 +60,8 @@ export function isInSync({ disk, peerDisk }: Device): boolean {
 }
 
 /** Whether the device uses protocol A, which acknowledges a write before it has left the primary node. */
-export function isAsynchronous(device: Device | undefined): boolean {
-  return device?.protocol === 'A';
+export function isAsynchronous({ protocol }: Device): boolean {
+  return protocol === 'A';
 }
 
 /** Whether a resync is running, is paused, or is about to begin. */

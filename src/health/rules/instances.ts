@@ -194,7 +194,7 @@ export function fingerprintInstances(facts: RepairFacts): string {
     const state = [
       observed.state.kind,
       observed.mirror,
-      observed.isAsynchronous,
+      observed.isSecondaryUnlisted,
       observed.mayRunOnSilentNode,
     ];
     return [...configuration, ...state].join();

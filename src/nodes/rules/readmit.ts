@@ -244,6 +244,7 @@ function listNodeObjections({
   node,
   daemons,
   confd,
+  isUpgraded,
   primaries,
 }: RejoinedNodeHealthReport): readonly ReadmitObjection[] {
   if (daemons.kind === 'failed') return [describeSilentNoded(node, daemons.message)];
@@ -258,6 +259,13 @@ function listNodeObjections({
         `Reboot ${node}, or end each second copy`,
         shell`gnt-ha repair --stop-copy ${node} ${twice[0]}`,
       ),
+    });
+  }
+
+  if (!isUpgraded) {
+    found.push({
+      text: `the version of ganeti-ha on ${node} is older than the master's, or unknown`,
+      remedy: advise(`Install the master's version of ganeti-ha on ${node}`),
     });
   }
 

@@ -11,6 +11,8 @@ export async function setProperties(
   properties: readonly (readonly [name: string, value: string])[],
   timeoutMs: number,
 ): Promise<Attempt> {
+  if (properties.length === 0) return DONE;
+
   const wrong = properties.find(([name, value]) => !isOwnName(name) || !/^[\w .:+/-]*$/.test(value));
   if (wrong !== undefined) return failure(`the cluster property "${wrong[0]}" cannot be stored`);
 

@@ -4,6 +4,7 @@ import { shell } from '../../env/quote.ts';
 import { isolateInstance } from '../../ganeti/isolate.ts';
 import type { UnusableDrbdCopy } from '../../instances/facts.ts';
 import { isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
+import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairNode, RepairPolicy } from '../facts.ts';
@@ -24,6 +25,7 @@ export const FAILOVER_RISK_TEXTS = {
   'no-tag': 'no tag allows its failover',
   suspended: 'its repairs are suspended',
   'mirror-behind': 'its mirror is not in sync',
+  'needs-consent': 'its failover would need your consent',
   'new-mirror': 'its new mirror is being copied',
   'no-secondary': 'its secondary node is not online',
   'repair-failed': 'an earlier repair has failed',
@@ -209,7 +211,8 @@ function findRisk(
   // The plan of an instance that could not be planned has no policy (see unplannable.ts).
   if (plan.diagnosis.kind === 'blocked' && plan.diagnosis.rule === 'not-observed') return 'blocked';
 
-  const risk = findEvidentRisk(instance, plan.policy, facts) ?? findPlanRisk(plan);
+  const risk =
+    findEvidentRisk(instance, plan.policy, facts) ?? findPlanRisk(plan) ?? findListRisk(instance, facts);
   if (risk !== undefined) return risk;
   if (facts.hasLastingExport === true) return 'backup-runs';
 
@@ -256,12 +259,24 @@ function findEvidentRisk(
 
   const secondaryRisk = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
   if (secondaryRisk !== undefined) return secondaryRisk;
-  if (observed.isAsynchronous && mayUseOldCopy !== true) return 'mirror-behind';
 
   const isAccepted = (copy: UnusableDrbdCopy): boolean =>
     mayUseOldCopy === true && isUsableIfDataLossAccepted(copy);
   const hasBadCopy = observed.givenUp !== undefined || observed.badCopies?.some((copy) => !isAccepted(copy));
   return hasBadCopy || observed.mirror === 'syncing' ? 'mirror-behind' : undefined;
+}
+
+/**
+ * Returns a risk if a mirror is in sync, but the list would not prove that once the primary node is dead. In
+ * observe mode nothing is listed, and the prediction is about the armed cluster.
+ * Scenario: `a-guest-is-not-protected-until-its-copies-are-current-again`.
+ */
+function findListRisk(
+  { observed, mayUseOldCopy }: RepairInstance,
+  facts: RepairFacts,
+): FailoverRisk | undefined {
+  const isUnlisted = observed.isSecondaryUnlisted === true && !isObserveOnly(facts.clusterTags);
+  return isUnlisted && mayUseOldCopy !== true ? 'needs-consent' : undefined;
 }
 
 /**
@@ -278,7 +293,7 @@ export function createFailoverRiskLookup(
   const lookUp = (instance: RepairInstance): FailoverRisk | 'accepted' | undefined => {
     if (instance.adminState !== 'up') return undefined;
 
-    const risk = findEvidentRisk(instance, policyOf(instance), facts);
+    const risk = findEvidentRisk(instance, policyOf(instance), facts) ?? findListRisk(instance, facts);
     return risk !== undefined && instance.tags.includes(UNPROTECTED_INSTANCE_TAG) ? 'accepted' : risk;
   };
 

@@ -194,7 +194,7 @@ function listInstanceNotes(instances: readonly AffectedInstance[]): readonly str
 
   for (const { instance, from, givenUpSinceMs: sinceMs } of instances) {
     if (sinceMs !== undefined) {
-      notes.push(`${instance}: ${describeAcceptedDataLoss({ node: from, sinceMs })}.`);
+      notes.push(`${instance}: ${describeAcceptedDataLoss({ node: from, sinceMs: sinceMs || undefined })}.`);
     }
   }
 

@@ -270,9 +270,11 @@ function addGivenUp(
 
   return hits.map((hit) => {
     const givenUp = pass.instancesSnapshot.instances.get(hit.instance)?.givenUp;
+
+    // The time is stored as 0 if it is not known.
+    const sinceMs = givenUp?.sinceMs ?? 0;
     const isOfFailure = nodes.some(
-      ({ node, returnedMs }) =>
-        node === givenUp?.node && (returnedMs ?? Number.POSITIVE_INFINITY) > givenUp.sinceMs,
+      ({ node, returnedMs }) => node === givenUp?.node && (returnedMs ?? Number.POSITIVE_INFINITY) > sinceMs,
     );
     if (givenUp === undefined || !isOfFailure) return hit;
 
@@ -280,7 +282,7 @@ function addGivenUp(
     const primary = pass.instancesSnapshot.cluster.instances.find(
       ({ name }) => name === hit.instance,
     )?.primary;
-    return primary === givenUp.node ? hit : { ...hit, givenUpSinceMs: givenUp.sinceMs };
+    return primary === givenUp.node ? hit : { ...hit, givenUpSinceMs: sinceMs };
   });
 }
 

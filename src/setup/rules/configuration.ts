@@ -3,8 +3,7 @@
 
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import type { FenceDevice } from '../../fencing/rules.ts';
-import { FORMAT_PROPERTY, listConfiguredAgents, listRemoteConnections } from '../../pacemaker/cib.ts';
-import { readClusterProperties } from '../../pacemaker/cluster-properties.ts';
+import { listConfiguredAgents, listRemoteConnections } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/xml.ts';
 import {
   buildAgentResourcesXml,
@@ -130,9 +129,10 @@ function planAgents(
   } else if (hasRemoteNodes && hasClone) {
     parts.push({ text: NO_NOTIFY, xml: DISABLE_CLONE_NOTIFY_XML });
   }
-  if (!isNodesOnly && !(FORMAT_PROPERTY in readClusterProperties(present))) {
-    const text = hasClone ? "record the format of ganeti-ha's data in Pacemaker" : AGENTS;
-    parts.push({ text, xml: buildFormatPropertyXml() });
+
+  // Agents that are already configured may have stored data in an older format. `upgradeProperties` converts those.
+  if (!isNodesOnly && listConfiguredAgents(present).length === 0) {
+    parts.push({ text: AGENTS, xml: buildFormatPropertyXml() });
   }
   if (getsRemoteNodes) {
     parts.push({ text: 'keep the master role on full members', xml: MASTER_ON_MEMBERS_ONLY_XML });

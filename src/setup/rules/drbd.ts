@@ -1,7 +1,7 @@
 // Plans the setup steps that enable or disable the DRBD fence-peer handler of ganeti-ha.
 
 import { FENCING_POLICY } from '../../drbd/rules/device.ts';
-import { FENCE_PEER_HANDLER_PROPERTY } from '../../drbd/rules/newer-data-records.ts';
+import { FENCE_PEER_HANDLER_PROPERTY } from '../../drbd/rules/properties.ts';
 import { DRBD_HELPER_PATH } from '../../env/paths.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import { PROPERTY_SET_ID } from '../../pacemaker/cib.ts';

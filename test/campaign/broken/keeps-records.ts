@@ -1,6 +1,9 @@
-// A deliberate mistake: the record of an outdated copy stays after its resync.
+// A deliberate mistake: the entry of a copy that was ahead stays after its resync.
 
-import type * as real from '../../../src/drbd/rules/node.ts';
+import type * as real from '../../../src/drbd/rules/listing.ts';
 import type { Broken } from './replace.ts';
 
-export const listObsoleteNewerDataRecords: Broken<typeof real.listObsoleteNewerDataRecords> = () => () => [];
+export const planListing: Broken<typeof real.planListing> = (planListing) => (facts) => ({
+  ...planListing(facts),
+  remove: [],
+});

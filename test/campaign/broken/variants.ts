@@ -1,6 +1,8 @@
 // Wrong versions of the program. The campaign must catch each of them. A variant is a module in this folder that
 // replaces functions of the program.
 
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Subject } from '../campaign.ts';
 import type { Schedule } from '../schedule.ts';
 
@@ -25,6 +27,13 @@ const GATE = 'src/instances/rules/gate.ts';
 
 const MIRRORED =
   '{"hosts":4,"tags":["ganeti:watcher:autorepair:failover"],"instances":[{"name":"a1","template":"drbd","primary":"h3","secondary":"h2"}]}\n';
+
+/** Returns the cluster and the commands of a stored scenario. */
+function readSchedule(name: string): Schedule {
+  const text = readFileSync(join(import.meta.dirname, `../../scenarios/${name}.txt`), 'utf8');
+  const [, cluster = '', commands = ''] = text.split(/^--- .*\n/m);
+  return { cluster, commands: commands.replace(/^\S+ end\n/m, '') };
+}
 
 export const VARIANTS: readonly Variant[] = [
   {
@@ -382,6 +391,30 @@ export const VARIANTS: readonly Variant[] = [
     subject: 'instances',
   },
   {
+    name: 'has-no-memory',
+    replaces: ['src/drbd/memory.ts'],
+    invariant: 9,
+    message: 'an old copy was used',
+    sentence: 'a node forgets that it has written alone, and the CIB with its entry is replaced',
+    schedule: readSchedule('drbd/a-lone-node-restores-its-records-if-its-cib-loses'),
+  },
+  {
+    name: 'trusts-a-minority',
+    replaces: ['src/drbd/rules/write-quorum.ts'],
+    invariant: 9,
+    message: 'an old copy was used',
+    sentence: 'a node that has booted alone believes its old list',
+    schedule: readSchedule('drbd/one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records'),
+  },
+  {
+    name: 'consents-by-halves',
+    replaces: ['src/instances/choose-copy.ts'],
+    invariant: 9,
+    message: 'an old copy was used',
+    sentence: 'the copy whose writes were given up is used again, and its new writes are lost',
+    schedule: readSchedule('drbd/a-given-up-copy-is-not-used-again-in-observe-mode'),
+  },
+  {
     name: 'never-answers-drbd',
     replaces: ['src/drbd/rules/node.ts'],
     invariant: 16,
@@ -407,7 +440,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'keeps-records',
-    replaces: ['src/drbd/rules/node.ts'],
+    replaces: ['src/drbd/rules/listing.ts'],
     invariant: 10,
     message: 'its record stays',
     sentence: 'a record outlives the resync of its mirror',

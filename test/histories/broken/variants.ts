@@ -60,13 +60,6 @@ export const VARIANTS: readonly Variant[] = [
     finds: /^advice: /m,
   },
   {
-    name: 'forgets-absent-nodes',
-    replaces: ['drbd/rules/absence-records.ts'],
-    cluster: '3-armed',
-    scope: 'outdated',
-    finds: /^invariant 9: /m,
-  },
-  {
     name: 'switches-no-node-on',
     replaces: ['nodes/rules/power-on.ts'],
     cluster: '3-armed',

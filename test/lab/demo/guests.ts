@@ -18,7 +18,7 @@ import { findBlockStorageObstacle } from '../needs.ts';
 import { hostNames } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { snapshotLayers } from '../snapshot.ts';
-import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { waitForOffline } from '../timeline.ts';
 import type { DemoResult, FailureTimes } from './figures.ts';
@@ -216,5 +216,5 @@ async function bootAndReadmit(lab: Lab, host: string): Promise<void> {
 
   if (!lab.hasBlockStorage) return;
   await waitForDrbd(lab, host, /ds:UpToDate\/UpToDate/, 120_000);
-  await Promise.all([waitForAheadRecords(lab, []), waitForGuards(lab)]);
+  await Promise.all([waitForAheadRecords(lab, []), waitUntilListed(lab)]);
 }

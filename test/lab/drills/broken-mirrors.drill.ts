@@ -147,7 +147,7 @@ drill(
     assert.ok(seconds < MAX_OFFLINE_SECONDS, `offline ${seconds} s after the fencing`);
     // As after a boot of that node, only DRBD's metadata know the state of the copy now.
     await lab.exec(master, ['drbdsetup', 'down', 'resource0']);
-    assert.match((await run('gnt-ha', 'repair', '--accept-old-copy', 'db')).stdout, /is incomplete/);
+    assert.match((await run('gnt-ha', 'repair', '--accept-old-copy', 'db')).stderr, /is incomplete/);
     assert.match((await run('gnt-instance', 'failover', '-f', 'db')).stderr, /ganeti-ha: .* is incomplete/);
     assert.equal((await listInstances(lab, master)).get('db')?.host, third);
     await Promise.all([bootAndWait(lab, third), setResyncRate(lab, master, KIB_PER_SECOND.fast)]);

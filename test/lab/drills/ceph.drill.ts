@@ -6,7 +6,7 @@ import type { Lab } from '../lab.ts';
 import { fullName, shortName } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { AS_ADMINISTRATOR, runCeph, waitForCeph } from '../storage/ceph/ceph.ts';
-import { waitForGuards } from '../storage/records.ts';
+import { waitUntilListed } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { bothCephGuestsOn, cephDrills } from './ceph-drills.ts';
 import { bootAndReadmit } from './drill-lab.ts';
@@ -33,7 +33,7 @@ drill(
   { kernel: 'third', db: ['third', 'second'] },
   async ({ lab, t, client, master, second, third }) => {
     await runStep(lab, master, 'gnt-instance add-tags kernel ocf:repair:priority:90');
-    await waitForGuards(lab);
+    await waitUntilListed(lab);
     await runCeph(lab, ['osd', 'pause']);
 
     try {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { assertNothingLost } from '../guests/guests.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { waitForGuards } from '../storage/records.ts';
+import { waitUntilListed } from '../storage/records.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndWait, waitUntilHealthy } from './drill-lab.ts';
 import { guestDrillsOn, readStatusText, waitUntilSettled } from './guest-drills.ts';
@@ -48,7 +48,7 @@ drill(
   GUESTS,
   async (scene) => {
     const { lab, client, t, master, second: slow, third } = scene;
-    await waitForGuards(lab);
+    await waitUntilListed(lab);
     await lab.exec(slow, SLOW_BOOT);
     const jobCount = (await lab.gntJobs()).length;
     await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));

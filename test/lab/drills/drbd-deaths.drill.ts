@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cutCorosync, healCorosync } from '../links.ts';
-import { readRecords, waitForAheadRecords } from '../storage/records.ts';
+import { listHostsAhead, waitForAheadRecords } from '../storage/records.ts';
 import { cutMirrors, healMirrors, readMirrorAddresses, waitForDrbd } from '../storage/storage.ts';
 import {
   assertSuspended,
@@ -33,8 +33,7 @@ for (const [victim, place, seconds] of DEATHS) {
     await Promise.all([sleep(seconds * 1_000), seconds > 21 && waitUntilWritesAlone(scene)]);
     await lab.kill(primary);
     await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
-    const { ahead } = await readRecords(lab);
-    if (ahead.some(({ node }) => node.startsWith(`${primary}.`))) {
+    if ((await listHostsAhead(lab)).includes(primary)) {
       assert.ok(seconds > 1, 'DRBD has given up its peer within a second');
       await assertWaitsForPrimary(scene, RegExp(OLD_COPY_PATTERN));
     } else {

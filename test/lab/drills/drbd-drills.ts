@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { qemuStates } from '../guests/guests.ts';
 import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { bootAndReadmit, type DrillContext } from './drill-lab.ts';
 import {
@@ -41,7 +41,7 @@ export function drbdDrillsOn(
       title,
       async (lab) => ({ db: await chooseNodes(lab, place) }),
       async (scene) => {
-        await Promise.all([waitForGuards(scene.lab), waitForAheadRecords(scene.lab, [])]);
+        await Promise.all([waitUntilListed(scene.lab), waitForAheadRecords(scene.lab, [])]);
         const { host: primary = '', secondary = '' } = (await listInstances(scene.lab)).get('db') ?? {};
 
         const expected = await steps({ ...scene, primary, secondary });

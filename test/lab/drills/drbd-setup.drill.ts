@@ -7,7 +7,7 @@ import { DRBD_FENCE_PEER_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/pa
 import { configureBySetup, runSetup } from '../configure.ts';
 import { addGuests, assertNothingLost, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
-import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import { SUSPENDED_IO_PATTERN } from './drbd-drills.ts';
 import { bootAndWait } from './drill-lab.ts';
@@ -65,7 +65,7 @@ async function assertHandler(isOn: boolean): Promise<void> {
 
 /** Somebody promotes the secondary before the handler of the primary has begun. That record keeps the primary suspended. */
 async function suspend(): Promise<void> {
-  await Promise.all([waitForGuards(lab), waitForAheadRecords(lab, [])]);
+  await Promise.all([waitUntilListed(lab), waitForAheadRecords(lab, [])]);
   await run(
     'h3',
     `mkdir -p ${DRBD_FENCE_PEER_CALLS_DIR}; systemd-run --unit=hold flock ${DRBD_FENCE_PEER_CALLS_DIR}/lock sleep 400`,

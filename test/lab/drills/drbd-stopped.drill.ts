@@ -1,10 +1,9 @@
 // The copies of a stopped instance: either one is enough if they were equal, and an old one is refused.
 
 import assert from 'node:assert/strict';
-import { parseGeneration } from '../../../src/drbd/rules/generation.ts';
 import { listInstances } from '../instances.ts';
 import { NotYet } from '../lab.ts';
-import { waitForAheadRecords } from '../storage/records.ts';
+import { waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { cutMirrors, waitForDrbd } from '../storage/storage.ts';
 import {
   drbdDrillsOn,
@@ -24,21 +23,6 @@ const STOP = ['gnt-instance', 'stop', '--timeout=0', 'db'];
 
 const START = ['gnt-instance', 'start', 'db'];
 
-const READ_METADATA = `volume=$(lvs --noheadings -o lv_path | grep _meta)
-  drbdmeta --force 99 v08 $volume flex-external get-gi
-  drbdmeta --force 99 v08 $volume flex-external dump-md | sed -n '/^bm /,$p'`;
-
-/** Returns the nodes of db whose metadata have the seal, and prints these metadata. */
-async function listSealedHosts({ lab, t, primary, secondary }: MirrorDrillContext): Promise<string[]> {
-  const sealed: string[] = [];
-  for (const host of [primary, secondary]) {
-    const { stdout } = await lab.exec(host, READ_METADATA);
-    t.diagnostic(`${host}: ${stdout.replaceAll('\n', ' ')}`);
-    if (parseGeneration(stdout)?.isSealed) sealed.push(host);
-  }
-  return sealed;
-}
-
 async function waitUntilMirrored({ lab }: MirrorDrillContext, host: string): Promise<void> {
   await waitForDrbd(lab, host, /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/);
   await waitForAheadRecords(lab, []);
@@ -57,16 +41,12 @@ drill('a stopped instance that was moved starts while its old node is off', asyn
   await runOnMaster(lab, ...FAILOVER);
   await client.waitUntilHeard('db', { on: secondary });
   await waitUntilMirrored(scene, secondary);
+  await waitUntilListed(lab);
   await runOnMaster(lab, ...STOP);
-  assert.deepEqual(await listSealedHosts(scene), [primary, secondary]);
 
-  // Ganeti has no hook for these commands, so the daemon must seal the copies again.
-  await runOnMaster(lab, 'gnt-instance', 'activate-disks', 'db');
-  await waitUntilMirrored(scene, secondary);
-  await runOnMaster(lab, 'gnt-instance', 'deactivate-disks', 'db');
-  await lab.waitFor('both seals', async () => (await listSealedHosts(scene)).length === 2, 180_000, 5_000);
-
+  // The daemon connects the two copies after the move, which removes that mark.
   await runOnMaster(lab, ...FAILOVER);
+  await waitUntilMirrored(scene, primary);
   await lab.shutdown(secondary);
   await runOnMaster(lab, 'gnt-node', 'modify', '-f', '-O', 'yes', secondary);
   await assertStartsOn(scene, primary);
@@ -84,7 +64,6 @@ drill('a copy that fell behind before its instance was stopped is still refused'
   await cutMirrors(lab, primary);
   await waitUntilWritesAlone(scene);
   await runOnMaster(lab, ...STOP);
-  assert.deepEqual(await listSealedHosts(scene), []);
 
   await lab.kill(primary);
   await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY_PATTERN}.*--accept-old-copy`), 180_000);
@@ -100,8 +79,8 @@ drill(
   'an instance starts although its node does not return from a shutdown of the cluster',
   async (scene) => {
     const { lab, primary, secondary } = scene;
-    await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '1d', '--reason', 'power work');
     await runOnMaster(lab, ...STOP);
+    await runOnMaster(lab, 'gnt-ha', 'pause', '--for', '1d', '--reason', 'power work');
     await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
 
     await bootAllExcept(lab, primary);

@@ -1,12 +1,12 @@
 // What keeps a DRBD guest waiting on the healthy one of two nodes, with and without a quorum device.
 
 import assert from 'node:assert/strict';
-import { DRBD_LEASE_FILE, DRBD_TWO_PRIMARIES_DIR } from '../../../src/env/paths.ts';
+import { DRBD_TWO_PRIMARIES_DIR } from '../../../src/env/paths.ts';
 import { removePacemakerCluster, setupCommand } from '../configure.ts';
 import { makeQuorumHost, pullPlug, runSetupWithOptions } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
-import { readRecords, waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { readList, waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { healMirrors, waitForDrbd } from '../storage/storage.ts';
 import {
   assertSuspended,
@@ -46,10 +46,10 @@ testInLab(
       for (const [title, steps] of [
         ['writes on although a resize blocks drbdsetup', blockResize],
         ['waits after a pulled plug, until the advice is followed', pullPlugWithoutDevice],
-        ['writes on by itself after a pulled plug, with a quorum device', pullPlugWithDevice],
+        ['waits after a pulled plug even with a quorum device, as check has warned', pullPlugWithDevice],
         ['loses no write if the other node gains the vote later', passVoteOn],
       ] as const) {
-        await waitForGuards(lab, NODES);
+        await waitUntilListed(lab, NODES);
         await steps(scene);
         await waitUntilSettled(lab, client, ['db', 'web'], TIMEOUT_MS);
         t.diagnostic(`db ${title}`);
@@ -65,7 +65,7 @@ async function blockResize(scene: MirrorScene): Promise<void> {
   assert.match(stdout, /Primary\/Unknown/, 'the resize must have waited until DRBD gave up its peer');
   await waitUntilWritesAlone(scene);
 
-  const { ahead } = await readRecords(lab, 'h1');
+  const ahead = [...(await readList(lab, 'h1')).ahead.values()].flat();
   const volume = ahead.find(({ node }) => node.startsWith('h1'))?.volume;
   assert.ok((await lab.exec('h1', 'drbdsetup show all')).stdout.includes(`"/dev/xenvg/${volume}"`), volume);
 
@@ -93,33 +93,35 @@ async function pullPlugWithoutDevice(scene: MirrorScene): Promise<void> {
 async function pullPlugWithDevice(scene: MirrorScene): Promise<void> {
   const { lab } = scene;
   assert.match(await runSetupWithOptions(lab, '--set corosync.qdevice=h3.lab.test'), /^Done/m);
-  await waitForLeases(lab);
+  await waitUntilListed(lab, NODES);
+
+  // The lab has accepted that only BMCs can fence its nodes.
+  const check = `gnt-cluster list-tags | grep bmc-only | xargs -r gnt-cluster remove-tags; gnt-ha check || true`;
+  assert.match(
+    (await lab.exec('h1', check, { timeoutMs: TIMEOUT_MS })).stdout,
+    /DRBD guests .* also freeze/s,
+  );
 
   assert.deepEqual(await qemuStates(lab, 'web'), { h2: 'running' });
   await pullPlug(lab, 'h2');
-  await waitUntilWritesAlone(scene, TIMEOUT_MS);
+  await assertSuspended(scene);
   assert.match(await lab.crmMon('h1'), /unclean="true"/);
   await recoverSecondNode(scene);
 }
 
 async function passVoteOn(scene: MirrorScene): Promise<void> {
   const { lab, client } = scene;
-  await waitForLeases(lab);
   await lab.setBmcState({ dead: ['h2'] });
   await lab.cut('h2');
-  await waitUntilWritesAlone(scene, TIMEOUT_MS);
+  await assertSuspended(scene);
 
   await lab.setBmcState({ dead: NODES });
   await lab.kill('h1');
   await lab.heal('h2');
-  const recover = () =>
-    lab.exec('h2', 'gnt-ha recover --yes h1 2>&1 | grep "db.* needs your decision"', {
-      timeoutMs: TIMEOUT_MS,
-    });
+  const recover = () => lab.exec('h2', 'gnt-ha recover --yes h1', { timeoutMs: TIMEOUT_MS });
   await lab.waitFor('the recovery on h2', recover, TIMEOUT_MS, 10_000);
-  await waitForLocalStatus(lab, 'h2', /GNH434 .*may lack the writes/, TIMEOUT_MS);
-  assert.deepEqual(await qemuStates(lab, 'db'), {});
-  assert.ok(client.verdictOnCopy('h2', 'db').guests.get('db')?.lost, 'a failover would have lost records');
+  await client.waitUntilHeard('db', { on: 'h2', timeoutMs: TIMEOUT_MS });
+  assert.equal(client.verdictOnCopy('h2', 'db').guests.get('db')?.lost, 0);
 
   await plugIn(lab, 'h1', 'h2');
 }
@@ -143,12 +145,4 @@ async function plugIn(lab: Lab, host: string, master: string): Promise<void> {
   await lab.waitFor(`the readmission of ${host}`, readmit, TIMEOUT_MS, 5_000);
   await waitForDrbd(lab, host, /(ds:UpToDate\/UpToDate.*){2}/s, TIMEOUT_MS);
   await waitForAheadRecords(lab, [], master);
-}
-
-async function waitForLeases(lab: Lab): Promise<void> {
-  for (const host of NODES) {
-    const ask = () => lab.exec(host, ['grep', '"hasLapsed":false', DRBD_LEASE_FILE]);
-    await lab.waitFor(`the lease of ${host}`, ask, TIMEOUT_MS, 2_000);
-  }
-  await waitForGuards(lab, NODES);
 }

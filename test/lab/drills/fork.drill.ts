@@ -14,7 +14,7 @@ import {
 } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
-import { waitForGuards } from '../storage/records.ts';
+import { waitUntilListed } from '../storage/records.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndWait } from './drill-lab.ts';
 import { runWatcher, waitForStatus } from './guest-drills.ts';
@@ -37,7 +37,7 @@ before(async () => {
   ]);
   client = listenToGuests(lab);
   await waitForGuests('h1', 'shop', 'db');
-  await waitForGuards(lab);
+  await waitUntilListed(lab);
 });
 
 after(() => client.close());

@@ -8,7 +8,7 @@ import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { queryLuxid } from '../luxi.ts';
 import { fullName } from '../network.ts';
-import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { runOnMaster } from './drbd-drills.ts';
 import { bootAndReadmit, drillsOn } from './drill-lab.ts';
 import { waitForStatus, withGuests } from './guest-drills.ts';
@@ -89,7 +89,7 @@ for (const [snippet, role, title] of DEATHS) {
   drill(title, ({ lab, t }) =>
     withGuests(lab, t, { db: [role, 'second'] }, async (scene) => {
       const { client, master, second, [role]: victim } = scene;
-      await Promise.all([waitForGuards(lab), waitForAheadRecords(lab, [])]);
+      await Promise.all([waitUntilListed(lab), waitForAheadRecords(lab, [])]);
       await lab.exec(master, readRecipe(snippet), { timeoutMs: 300_000 });
       t.diagnostic(await waitForHealth(lab, 0, HEALTHY));
 
@@ -122,7 +122,7 @@ const { drill: backupDrill } = drillsOn({
 backupDrill('a backup is ended, so that the dead node goes offline and harep can act', ({ lab, t }) =>
   withGuests(lab, t, { db: ['third', 'second'], archive: 'second' }, async (scene) => {
     const { client, master, second, third } = scene;
-    await Promise.all([waitForGuards(lab), waitForAheadRecords(lab, [])]);
+    await Promise.all([waitUntilListed(lab), waitForAheadRecords(lab, [])]);
     await lab.exec(master, readRecipe('pcs'), { timeoutMs: 300_000 });
 
     for (const host of lab.hosts) await setExportSeconds(lab, host, 900);

@@ -2,13 +2,11 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { DRBD_LOCK_FILE } from '../../../src/env/paths.ts';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, listenToGuests, qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { fullName } from '../network.ts';
-import { readRecords, waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { listMirrors, waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { cutMirrors } from '../storage/storage.ts';
 import { bootAndReadmit } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
@@ -28,7 +26,7 @@ async function startGuest(lab: Lab, t: TestContext) {
   const client = listenToGuests(lab);
   t.after(() => client.close());
   await client.waitUntilHeard('db');
-  await waitForGuards(lab);
+  await waitUntilListed(lab);
   return client;
 }
 
@@ -60,20 +58,13 @@ async function convertToPlainOnSecondary(lab: Lab, instance: string): Promise<vo
   await runStep(lab, master, `gnt-instance modify --disk-template plain ${instance}`);
 }
 
-/** Holds the lock of the DRBD records in the name of pid 1, as if the node died before its next monitor. */
-async function keepMonitorFromRecording(lab: Lab, host: string): Promise<void> {
-  const identity = `1 $(cut -d' ' -f22 /proc/1/stat)`;
-  await waitUntilSucceeds(lab, host, `set -o noclobber; echo "${identity}" > ${DRBD_LOCK_FILE}`);
-}
-
-/** Waits until the CIB of `host` says that `count` copies have left h1. */
-async function waitForDepartures(lab: Lab, host: string, count: number): Promise<void> {
+/** Waits until the CIB of `host` lists no mirror with a copy on h1. */
+async function waitForDepartures(lab: Lab, host: string): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
-    const { absences } = await readRecords(lab, host);
-    const departures = absences.filter(({ kind, node }) => kind === 'left' && node === fullName('h1'));
-    return departures.length === count || new NotYet(JSON.stringify(absences));
+    const mirrors = (await listMirrors(lab, host)).join(', ');
+    return !mirrors.includes('h1') || new NotYet(mirrors);
   };
-  await lab.waitFor(`${count} copies that have left h1`, ask, 180_000, 1_000);
+  await lab.waitFor('a list without h1', ask, 180_000, 1_000);
 }
 
 testInLab(
@@ -100,52 +91,43 @@ testInLab('a stopped guest reaches its doubtful copy by the printed advice', ope
   await continueAloneAfterPowerCut(lab);
 
   await runStep(lab, 'h1', 'gnt-instance shutdown db');
-  await runStep(lab, 'h1', '! gnt-instance startup db');
-  await waitUntilSucceeds(
-    lab,
-    'h1',
-    "gnt-ha repair --accept-old-copy db 2>&1 | grep 'startup --reason=ha-force'",
-  );
+  await runStep(lab, 'h1', "gnt-instance startup db 2>&1 | grep 'gnt-ha repair --accept-old-copy'");
   await runStep(lab, 'h1', '! gnt-instance startup --reason=ha-force db');
   assert.deepEqual(await qemuStates(lab, 'db'), {});
 
   await acceptOldCopy(lab, 'h1', 'db');
+  await runStep(lab, 'h1', 'gnt-instance startup db');
   await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
   assertNothingLost(client.verdict());
 });
 
-testInLab('an unused consent does not cover a later failure', openPair, async (lab, t) => {
-  const client = await startGuest(lab, t);
-  const isGivenUp = async () => (await readRecords(lab, 'h2')).ahead.some((record) => record.isGivenUp);
+testInLab(
+  'a consent is final, even if the other node returns before the guest starts',
+  openPair,
+  async (lab, t) => {
+    const client = await startGuest(lab, t);
 
-  await cutMirrors(lab, 'h1');
-  await waitForAheadRecords(lab, ['h1']);
-  await client.waitUntilHeard('db', { on: 'h1' });
-  await runStep(lab, 'h1', 'gnt-instance shutdown --timeout=0 db');
+    await cutMirrors(lab, 'h1');
+    await waitForAheadRecords(lab, ['h1']);
+    await client.waitUntilHeard('db', { on: 'h1' });
+    await runStep(lab, 'h1', 'gnt-instance shutdown --timeout=0 db');
 
-  await lab.kill('h1');
-  await waitForStatus(lab, /GNH434 db.*--accept-old-copy/, 180_000);
-  await acceptOldCopy(lab, 'h2', 'db');
-  await waitUntilSucceeds(lab, 'h2', 'gnt-instance list --no-headers -o pnode db | grep h2');
-  assert.ok(await isGivenUp());
+    await lab.kill('h1');
+    await waitForStatus(lab, /GNH434 db.*--accept-old-copy/, 180_000);
+    await acceptOldCopy(lab, 'h2', 'db');
+    await waitUntilSucceeds(lab, 'h2', 'gnt-instance list --no-headers -o pnode db | grep h2');
+    await waitForAheadRecords(lab, ['h2'], 'h2');
 
-  await bootAndReadmit(lab, 'h1');
-  await waitForStatus(lab, /db.*To keep them.*activate-disks/, 180_000);
+    await bootAndReadmit(lab, 'h1');
+    await waitForStatus(lab, /GNH435 db.*were given up/, 180_000);
+    await runStep(lab, 'h2', "gnt-instance failover --force db 2>&1 | grep 'its copy on h1.* lacks'");
+    await runStep(lab, 'h1', '! grep ro:Primary /proc/drbd');
 
-  await runStep(lab, 'h2', 'gnt-instance failover --force db');
-  await keepMonitorFromRecording(lab, 'h1');
-  await runStep(lab, 'h2', 'gnt-instance startup db');
-  await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
-  await lab.kill('h1');
-
-  await waitForStatus(lab, /GNH434 db.*--accept-old-copy/, 180_000);
-  assert.ok(await isGivenUp());
-  assert.deepEqual(await qemuStates(lab, 'db'), {});
-
-  await bootAndReadmit(lab, 'h1');
-  await client.waitUntilHeard('db', { on: 'h1', timeoutMs: 180_000 });
-  assertNothingLost(client.verdict());
-});
+    await runStep(lab, 'h2', 'gnt-instance startup db');
+    await waitUntilSucceeds(lab, 'h2', 'grep ro:Primary /proc/drbd');
+    assert.deepEqual(Object.keys(await qemuStates(lab, 'db')), ['h2']);
+  },
+);
 
 testInLab(
   'a master that is forced without quorum does not promote its old copy',
@@ -161,8 +143,7 @@ testInLab(
 
     await lab.kill('h2');
     await bootAlone(lab);
-    const { guards } = await readRecords(lab, 'h1');
-    assert.equal(guards.get('h1.lab.test'), undefined, 'the shutdown has released the write guard of h1');
+    assert.deepEqual(await listMirrors(lab, 'h1'), ['free h1 h2'], 'the old CIB calls the copy on h1 good');
 
     await runStep(lab, 'h1', 'gnt-cluster master-failover --no-voting --yes-do-it');
     await runStep(lab, 'h1', 'corosync-quorumtool -s | grep -E "Quorate: +No"');
@@ -184,7 +165,7 @@ testInLab(
     await waitUntilSucceeds(lab, 'h3', 'grep ds:UpToDate/UpToDate /proc/drbd');
     await waitForAheadRecords(lab, [], 'h2');
     await convertToPlainOnSecondary(lab, 'web');
-    await waitForDepartures(lab, 'h2', 2);
+    await waitForDepartures(lab, 'h2');
 
     await Promise.all(['h2', 'h3'].map((host) => lab.kill(host)));
     await bootAlone(lab);
@@ -193,7 +174,6 @@ testInLab(
     await lab.boot('h3');
     await waitForStatus(lab, /GNH109/);
     await waitUntilSucceeds(lab, 'h1', 'crm_mon -1 | grep "Online:.* h3"');
-    await waitForAheadRecords(lab, [], 'h1');
 
     await runStep(lab, 'h1', '! gnt-instance activate-disks web');
     await assertPromotionRefused(lab);

@@ -6,7 +6,7 @@ import { listNodesRunning } from '../configure.ts';
 import type { Lab } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
-import { readRecords } from '../storage/records.ts';
+import { listMirrors } from '../storage/records.ts';
 import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndReadmit, bootAndWait, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
@@ -96,7 +96,7 @@ for (const when of ['together with it', 'before it'] as const) {
       if (when === 'before it') {
         await lab.kill(second);
         await waitForOffline(lab, second, Date.now() / 1_000, 120_000);
-        await waitForRelaxedGuard(lab, master);
+        await waitUntilFree(lab, master);
       }
       await lab.setBmcState({ dead });
       await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
@@ -138,7 +138,7 @@ async function waitForFailedFencing(lab: Lab, host: string, delayMs = 0): Promis
   await waitForLocalStatus(lab, host, /its fencing has failed.*gnt-ha recover/, delayMs + 400_000);
 }
 
-async function waitForRelaxedGuard(lab: Lab, host: string): Promise<void> {
-  const isRelaxed = async () => (await readRecords(lab, host)).guards.get(fullName(host)) === 'relaxed';
-  await lab.waitFor(`the relaxed write guard of ${host}`, isRelaxed, 300_000, 2_000);
+async function waitUntilFree(lab: Lab, host: string): Promise<void> {
+  const isFree = async () => (await listMirrors(lab, host)).join().includes(`free ${host} `);
+  await lab.waitFor(`a free copy on ${host}`, isFree, 300_000, 2_000);
 }

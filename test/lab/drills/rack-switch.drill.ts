@@ -2,7 +2,7 @@
 // without an administrator, because they have both copies of a guest's disk.
 
 import assert from 'node:assert/strict';
-import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitUntilListed } from '../storage/records.ts';
 import { waitForOffline } from '../timeline.ts';
 import { runOnMaster } from './drbd-drills.ts';
 import { drillsOn, waitUntilHealthy } from './drill-lab.ts';
@@ -21,7 +21,7 @@ drill(
     const { lab, client, mark, master, second, third, t } = scene;
     const rack = [second, third];
     const listEvents = (kind: string) => readEventLogsSince(lab, mark).filter(({ event }) => event === kind);
-    await Promise.all([waitForGuards(lab), waitForAheadRecords(lab, [])]);
+    await Promise.all([waitUntilListed(lab), waitForAheadRecords(lab, [])]);
 
     // A host of the lab boots with a working network, so the cut ends by itself.
     await Promise.all(rack.map((host) => lab.cut(host)));

@@ -1,8 +1,8 @@
 // The cases of a drill that build on each other.
 
-import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { type Lab, NotYet } from '../lab.ts';
+import type { Lab } from '../lab.ts';
+import { NotYet } from '../wait.ts';
 
 type Step = (title: string, run: (t: TestContext) => Promise<void>) => void;
 
@@ -27,22 +27,13 @@ export async function runStep(lab: Lab, host: string, line: string): Promise<str
 
 /** Repeats a shell command until it succeeds. Throws after three minutes. */
 export async function waitUntilSucceeds(lab: Lab, host: string, line: string): Promise<void> {
-  const succeeds = async () => (await lab.exec(host, line, { check: false })).code === 0;
+  const succeeds = async (): Promise<true | NotYet> => {
+    const { code, stdout, stderr } = await lab.exec(host, line, { check: false });
+    return code === 0 || new NotYet(stdout + stderr);
+  };
   await lab.waitFor(`"${line}" on ${host}`, succeeds, 180_000, 1_000);
 }
 
-/**
- * Runs `gnt-ha repair --accept-old-copy`. As its message advises, the command is repeated if it has met another
- * job, such as the watcher's attempt to start the guest. Any other failure is final.
- */
 export async function acceptOldCopy(lab: Lab, host: string, instance: string): Promise<void> {
-  const command = ['gnt-ha', 'repair', '--accept-old-copy', instance];
-  const attempt = async () => {
-    const result = await lab.exec(host, command, { check: false, timeoutMs: 400_000 });
-    const hasMetAnotherJob = result.code === 1 && result.stdout.includes('did not submit that job');
-    return hasMetAnotherJob ? new NotYet(result.stdout) : result;
-  };
-
-  const { code, stdout, stderr } = await lab.waitFor(`the consent for ${instance}`, attempt, 400_000, 3_000);
-  assert.equal(code, 0, stdout + stderr);
+  await runStep(lab, host, `gnt-ha repair --accept-old-copy ${instance}`);
 }

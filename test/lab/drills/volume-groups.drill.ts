@@ -3,7 +3,7 @@
 import { assertNothingLost, listenToGuests } from '../guests/guests.ts';
 import { kernelArguments } from '../guests/hypervisor.ts';
 import type { Lab } from '../lab.ts';
-import { waitForGuards } from '../storage/records.ts';
+import { waitUntilListed } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { bootAndWait, readmit } from './drill-lab.ts';
 import { openCluster } from './open-lab.ts';
@@ -33,7 +33,7 @@ testInLab(
     const client = listenToGuests(lab);
     try {
       await client.waitUntilHeard('db', { on: 'h3' });
-      await waitForGuards(lab);
+      await waitUntilListed(lab);
       await lab.kill('h3');
       await client.waitUntilHeard('db', { on: 'h2', timeoutMs: 240_000 });
       await bootAndWait(lab, 'h3');

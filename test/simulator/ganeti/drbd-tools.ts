@@ -165,36 +165,6 @@ function outdate({ world }: Ganeti, on: GanetiHost, name: string): void {
   on.outdated.add(name);
 }
 
-/** Whether a copy has changes that its peer lacks, which DRBD's bitmap shows. */
-function hasOwnWrites(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
-  const state = on.copies.get(name)?.state;
-  const states =
-    ganeti.mirrors.get(name)?.map((node) => ganeti.findHost(node)?.copies.get(name)?.state) ?? [];
-  return state !== 'behind' && states.some((other) => other !== state);
-}
-
-/** Returns the output of `drbdmeta get-gi`. The copies of a mirror descend from the same generation. */
-function formatGeneration(ganeti: Ganeti, on: GanetiHost, name: string): string {
-  const none = '0'.repeat(16);
-  const hasLeftMirror = ganeti.mirrors.get(name)?.some((node) => ganeti.findHost(node) === on) === false;
-  const shared = `${(hasLeftMirror ? 'B' : 'A').repeat(15)}${Number(on.roleBits.has(name))}`;
-  const hasNewUuid = on.peerOutdated.has(name) || hasOwnWrites(ganeti, on, name);
-  const uuids = hasNewUuid ? ['C'.repeat(16), shared] : [shared, none];
-
-  const disk = readDiskState(on, name);
-  const flags = [disk !== 'Inconsistent', disk === 'Consistent', 0, 0, 0, on.peerOutdated.has(name), 0];
-  return `${[...uuids, none, none, ...flags.map(Number)].join(':')}\n`;
-}
-
-/** Simulates `drbdmeta set-gi`, which keeps the value of each empty field. */
-function setGeneration(on: GanetiHost, name: string, fields: string): void {
-  const [current, , , , , upToDate, , , , peerOutdated] = fields.split(':');
-  if (current?.endsWith('1')) on.roleBits.add(name);
-  if (current?.endsWith('0')) on.roleBits.delete(name);
-  if (upToDate === '1') on.outdated.delete(name);
-  if (peerOutdated === '0') on.peerOutdated.delete(name);
-}
-
 /** Simulates the `drbdmeta` commands that ganeti-ha uses. */
 function runDrbdmeta(
   ganeti: Ganeti,
@@ -205,15 +175,7 @@ function runDrbdmeta(
   if (!on.copies.has(name)) return exited(20, '', `open(${path}) failed: No such file or directory`);
   if (findMirrorEnd(on, name) !== undefined) return exited(20, '', 'Device is configured!');
 
-  if (command === 'get-gi') return exited(0, formatGeneration(ganeti, on, name));
-  if (command === 'dump-md') {
-    return exited(
-      0,
-      `la-size-sect 8;\nbm {\n0x800000000000000${Number(hasOwnWrites(ganeti, on, name))};\n}\n`,
-    );
-  }
-
   if (command === 'outdate') outdate(ganeti, on, name);
-  if (command === 'set-gi') setGeneration(on, name, fields);
+  if (command === 'set-gi' && fields === '::::1:1') on.outdated.delete(name);
   return exited(0, command === 'dstate' ? `${readDiskState(on, name)}\n` : '');
 }

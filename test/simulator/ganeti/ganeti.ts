@@ -179,7 +179,6 @@ function makeHost(host: SimHost): GanetiHost {
     drbdHelper: '/bin/true',
     outdated: new Set(),
     peerOutdated: new Set(),
-    roleBits: new Set(),
     failedDisks: new Set(),
     copies: new Map(),
     calls: new Set(),

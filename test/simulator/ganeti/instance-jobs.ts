@@ -4,7 +4,7 @@ import { exportInstance } from './backup.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
 import { activateDrbd, takeDown, wipeDrbdDevice } from './drbd-devices.ts';
 import { checkVolumes } from './equipment.ts';
-import { passGate } from './gate.ts';
+import { passGate, runRecreateHook } from './gate.ts';
 import { stopGuest } from './guests.ts';
 import {
   allocateNodes,
@@ -336,6 +336,8 @@ async function recreateDisks(operation: Operation): Promise<null> {
       createBlankDisk(ganeti, ganetiHost, entry),
     );
   }
+
+  await runRecreateHook(operation, moved);
   return null;
 }
 

@@ -185,8 +185,6 @@ export interface GanetiHost {
   readonly outdated: Set<string>;
   /** The instances whose peer is marked as outdated in DRBD's metadata. The mark survives a boot. */
   readonly peerOutdated: Set<string>;
-  /** The instances whose inactive copy has the role bit in its current UUID. DRBD clears it when it attaches. */
-  readonly roleBits: Set<string>;
   /** Instances whose volume here has had an error. DRBD has detached it. */
   readonly failedDisks: Set<string>;
   /** Instance data on the disks of this host, by instance name. It survives a power failure. */

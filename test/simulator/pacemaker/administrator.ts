@@ -1,5 +1,6 @@
 // The commands and queries with which scenarios and tests act as Pacemaker's administrator.
 
+import { FORMAT_PROPERTY, PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
 import type { SimHost } from '../world/world.ts';
 import { setProperty, writeCib } from './cib.ts';
 import { resetFailures } from './controller.ts';
@@ -44,6 +45,7 @@ interface ConfigurationCommands {
   clear(resource: ResourceId): void;
   /** Makes `count` changes in the copy of the CIB that this node shares with its partition. */
   editCib(node: string, count: number): void;
+  setOldFormat(node: string): void;
   setPermanentAttribute(node: string, name: string, value: string | undefined): void;
 }
 
@@ -131,10 +133,11 @@ function createConfigurationCommands(
     setNodeMaintenance: (node, isOn) => setPermanent(node, 'maintenance', isOn ? 'on' : undefined),
     setPermanentAttribute: setPermanent,
     editCib: (node, count) => {
-      const { partition } = findMember(cluster, node);
-      const sharing = partition === undefined ? [] : listRunningMembers(partition, cluster.members);
+      const sharing = listSharingMembers(cluster, node);
       for (let change = 1; change <= count; change++) setProperty(sharing, 'site', 'changes', String(change));
     },
+    setOldFormat: (node) =>
+      setProperty(listSharingMembers(cluster, node), PROPERTY_SET_ID, FORMAT_PROPERTY, '1'),
     setMaintenanceMode: (maintenanceMode) => set({ maintenanceMode }),
     setStonithEnabled: (stonithEnabled) => set({ stonithEnabled }),
     configure: () => set({ configured: true }),
@@ -262,4 +265,10 @@ function createQueries(cluster: Cluster): PacemakerQueries {
       return getCrmMonOutput(cluster, partition, member);
     },
   };
+}
+
+/** Returns the members that share their copy of the CIB with `node`. */
+function listSharingMembers(cluster: Cluster, node: string): readonly Member[] {
+  const { partition } = findMember(cluster, node);
+  return partition === undefined ? [] : listRunningMembers(partition, cluster.members);
 }

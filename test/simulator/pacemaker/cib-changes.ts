@@ -59,9 +59,15 @@ function changeProperties(
     if (name === EPOCH_PROPERTY) continue;
 
     const shortName = name.replace(/^ganeti-ha-/, '');
-    const change = value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`;
+    const change = value === undefined ? ' is deleted' : `: ${summarizeValue(name, value)}`;
     world.log(member.host, `cib: ${shortName}${change}`);
   }
+}
+
+/** Returns the first word of a property. For a node's DRBD mirrors, it returns each volume with its state. */
+function summarizeValue(name: string, value: string): string {
+  if (!name.startsWith('ganeti-ha-drbd-list-')) return value.split(' ')[0] ?? '';
+  return value.replaceAll(/(\w+)\/\d+\/([^/]+)\/(\S+)/g, '$3 $1 with $2,').slice(0, -1);
 }
 
 function changeConstraint(

@@ -134,6 +134,11 @@ const pacemakerVerbs: Verbs = {
     act: (cluster, [host, duration = '']) =>
       powerOffBySystemd(cluster, parseHostArgument(cluster.world, host), parseDurationArgument(duration)),
   },
+  'old-format': {
+    usage: 'HOST',
+    description: 'our cluster properties get format 1 there, as just after an upgrade from 0.2.0',
+    act: ({ world, pacemaker }, [host]) => pacemaker.setOldFormat(parseHostArgument(world, host).name),
+  },
   'edit-cib': {
     usage: 'HOST COUNT',
     description: 'a script there changes a custom cluster property COUNT times, even without quorum',

@@ -2,7 +2,7 @@
 // each change.
 
 import assert from 'node:assert/strict';
-import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
+import { answerFencePeerCalls, syncDrbd } from '../../../src/drbd/sync.ts';
 import type { Command, CommandOutcome, Env, NetResult, SocketStream } from '../../../src/env/env.ts';
 import { DRBD_FENCE_PEER_CALLS_DIR, DRBD_TWO_PRIMARIES_DIR } from '../../../src/env/paths.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
@@ -32,8 +32,9 @@ const SSCONF = {
 export const SECOND_VOLUME = 'db.disk0_data';
 
 // Properties in the CIB, and entries of `changes`.
-export const HANDLER = { 'drbd-handler': '/bin/true' };
-export const GUARDED = { ...HANDLER, 'drbd-guard-a': 'guarded' };
+export const HANDLER = { format: '2', 'drbd-handler': '/bin/true' };
+export const OWN_LIST = 'drbd-list-a';
+export const LISTED = { ...HANDLER, [OWN_LIST]: `current/1/b/${VOLUME}` };
 export const OWN = `drbd-ahead-${VOLUME}-a`;
 export const PEER_RECORD = `drbd-ahead-${VOLUME}-b`;
 export const SET_OWN = `set ${OWN} ahead`;
@@ -174,6 +175,8 @@ export class DrbdHost {
     switch (program) {
       case 'drbdsetup':
         return args[0] === 'show' ? (this.settings ?? this.showSettings()) : this.note(args.join(' '));
+      case 'attrd_updater':
+        return this.note(args.join(' '));
       case 'corosync-quorumtool':
         return this.votes;
       case 'drbdmeta':
@@ -218,7 +221,7 @@ export class DrbdHost {
     }
     for (const [, name = '', value = ''] of input.matchAll(/name="ganeti-ha-(.*?)" value="(.*?)"/g)) {
       this.properties.set(name, value);
-      this.note(`set ${name} ${value.split(' ')[0]}`);
+      this.note(`set ${name} ${value.split(/[ /]/)[0]}`);
       this.afterWrite();
     }
     const pairs = [...this.properties].map(
@@ -236,7 +239,7 @@ export class DrbdHost {
 /** Returns a node that has done one round with a mirror in sync. */
 export async function settled(properties: Readonly<Record<string, string>> = HANDLER): Promise<DrbdHost> {
   const host = new DrbdHost('primary', properties);
-  assert.deepEqual(await syncNewerDataRecordsToCib(host.env, 'all'), { kind: 'done' });
+  assert.deepEqual(await syncDrbd(host.env), { kind: 'done' });
   host.changes.length = 0;
   host.commands.length = 0;
   return host;
@@ -246,6 +249,6 @@ export async function settled(properties: Readonly<Record<string, string>> = HAN
 export async function losePeer(host: DrbdHost): Promise<string> {
   host.setState('suspended');
   host.call();
-  await syncNewerDataRecordsToCib(host.env, 'handler');
+  await answerFencePeerCalls(host.env);
   return host.verdict;
 }

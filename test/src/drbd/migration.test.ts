@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
+import { answerFencePeerCalls } from '../../../src/drbd/sync.ts';
 import { DRBD_TWO_PRIMARIES_DIR } from '../../../src/env/paths.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { KVM_DIR } from '../instances/qmp-server.ts';
 import { VOLUME } from './devices.ts';
-import { type DrbdHost, losePeer, RAISE, SET_OWN, settled } from './host.ts';
+import { type DrbdHost, losePeer, OWN_LIST, RAISE, SECOND_VOLUME, SET_OWN, settled } from './host.ts';
 
 const LINK = '/var/run/ganeti/instance-disks/web:0';
 const PID_FILE = `${KVM_DIR}/pid/web`;
@@ -35,22 +35,23 @@ for (const [what, file] of [
     await losePeer(host);
 
     host.elapsedMs = 29_000;
-    await syncNewerDataRecordsToCib(host.env, 'handler');
+    await answerFencePeerCalls(host.env);
     assert.equal(host.verdict, 'call');
 
     host.elapsedMs = 30_000;
-    await syncNewerDataRecordsToCib(host.env, 'handler');
+    await answerFencePeerCalls(host.env);
     assert.deepEqual([host.verdict, host.commands.filter((line) => line.startsWith('ss'))], ['allow', []]);
   });
 }
 
 it('a device yields by the age of its own call', async () => {
   const host = await migrating();
+  host.properties.set(OWN_LIST, `current/1/b/${VOLUME} current/1/c/${SECOND_VOLUME}`);
   host.call(0);
   host.elapsedMs = 30_000;
   host.call(1);
   host.setState('demoted', 'demoted');
-  await syncNewerDataRecordsToCib(host.env, 'handler');
+  await answerFencePeerCalls(host.env);
   assert.equal(host.verdict, 'allow,call');
 });
 
@@ -64,7 +65,7 @@ it('no socket is closed for the promotion of a secondary', async () => {
   const host = await migrating();
   host.setState('waiting');
   host.call();
-  await syncNewerDataRecordsToCib(host.env, 'handler');
+  await answerFencePeerCalls(host.env);
   assert.deepEqual([host.verdict, host.changes], ['allow', [SET_OWN, RAISE]]);
 });
 

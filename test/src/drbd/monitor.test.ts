@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { readConnectionHistories } from '../../../src/drbd/devices.ts';
 import { monitorLocalDrbdDevices } from '../../../src/drbd/monitor.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { DrbdHost, HANDLER, RAISE, SET_OWN } from './host.ts';
@@ -27,14 +26,6 @@ for (const [when, change] of [
     assert.equal(await monitor(host), true);
   });
 }
-
-it('a monitor that has nothing to do still notes that the mirror is connected', async () => {
-  const host = new DrbdHost('secondary', HANDLER);
-  await monitor(host);
-  host.elapsedMs = 20_000;
-  await monitor(host);
-  assert.equal(readConnectionHistories(host.env)[0]?.connectedMs, host.env.clock.now());
-});
 
 it('the next monitor stores a record that could not be stored', async () => {
   const host = new DrbdHost('alone');

@@ -1,28 +1,24 @@
-// The order in which a node stores records, answers DRBD, and sets or releases its guard.
+// The order in which a node commits its entries and answers DRBD.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { disconnectFencedPeers } from '../../../src/drbd/devices.ts';
 import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
-import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
-import {
-  DRBD_CONNECTION_HISTORY_FILE,
-  DRBD_HELPER_PATH,
-  DRBD_STATE_FILE,
-  PACEMAKER_STOPPING_FILE,
-} from '../../../src/env/paths.ts';
+import { answerFencePeerCalls, syncDrbd } from '../../../src/drbd/sync.ts';
+import { DRBD_FREE_DIR, DRBD_HELPER_PATH, PACEMAKER_STOPPING_FILE } from '../../../src/env/paths.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { KVM_DIR } from '../instances/qmp-server.ts';
-import { VOLUME } from './devices.ts';
+import { formatSettings, VOLUME } from './devices.ts';
 import {
   DrbdHost,
-  GUARDED,
   HANDLER,
   KERNEL_HELPER,
+  LISTED,
   losePeer,
   OWN,
+  OWN_LIST,
   PEER_RECORD,
   RAISE,
   recordOf,
@@ -44,7 +40,7 @@ describe('a primary that has lost its peer', () => {
     const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
     assert.deepEqual([await losePeer(host), host.changes], ['call', []]);
     assert.match(listProblems(host).join(), /^GNH438 .*has no quorum.*drbdsetup resume-io 0$/);
-    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'quorum' }).env, 'handler');
+    await answerFencePeerCalls(Object.assign(host, { pacemaker: 'quorum' }).env);
     assert.deepEqual([host.verdict, listProblems(host)], ['allow', []]);
   });
 
@@ -66,39 +62,35 @@ describe('a primary that has lost its peer', () => {
     assert.deepEqual([await losePeer(host), host.properties.has(OWN)], ['call', false]);
   });
 
-  it('waits if its Pacemaker has crashed, also if the file with its guard is damaged', async () => {
+  it('waits if its Pacemaker has crashed', async () => {
     const host = Object.assign(await settled(), { pacemaker: 'stopped' });
     assert.equal(await losePeer(host), 'call');
-    for (const text of ['{', '{"duty":{"kind":"later"},"unrecorded":{}}']) {
-      host.disk.put(DRBD_STATE_FILE, text);
-      assert.equal(await losePeer(host), 'call', text);
-    }
   });
 
-  it('goes on if Pacemaker was stopped on purpose, and stores the record before its next guard', async () => {
+  it('goes on if Pacemaker was stopped on purpose, and commits its entry when Pacemaker is back', async () => {
     const host = await settled();
     await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
     host.pacemaker = 'stopped';
     assert.equal(await losePeer(host), 'allow');
-    // The guest is stopped before Pacemaker is back, so only the node's local state knows of its writes.
+    // The guest is stopped before Pacemaker is back, so only the node's memory knows of its writes.
     host.disk.put('/proc/drbd', '');
     host.env.files.remove(PACEMAKER_STOPPING_FILE);
     host.changes.length = 0;
-    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
-    assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
+    await syncDrbd(Object.assign(host, { pacemaker: 'quorum' }).env);
+    assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 
   it('is resumed if its handler was killed', async () => {
     const host = await settled();
     host.setState('suspended');
-    await syncNewerDataRecordsToCib(host.env, 'all');
+    await syncDrbd(host.env);
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'resume-io 0']);
   });
 
   it('is not resumed if the policy and the handler belong to the site', async () => {
     const host = await settled({});
     host.setState('suspended');
-    await syncNewerDataRecordsToCib(host.env, 'all');
+    await syncDrbd(host.env);
     assert.deepEqual(host.changes, []);
   });
 
@@ -109,103 +101,24 @@ describe('a primary that has lost its peer', () => {
     assert.match(listProblems(host).join(), /^GNH438 (?!.*resume-io).*newer writes.*gnt-ha fence a$/);
   });
 
-  it('stores its record again, before its guard, if a CIB without both has replaced its own', async () => {
-    const host = await settled();
-    await losePeer(host);
-    host.disk.put('/proc/drbd', '');
-    for (const name of [OWN, 'drbd-guard-a']) host.properties.delete(name);
-    host.changes.length = 0;
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
-  });
-
-  it('stores its record again before it ends the state "incomplete"', async () => {
+  it('commits its entry again if a CIB without it has replaced its own', async () => {
     const host = await settled();
     await losePeer(host);
     host.disk.put('/proc/drbd', '');
     host.properties.delete(OWN);
-    host.properties.set('drbd-guard-a', 'incomplete');
     host.changes.length = 0;
-
-    await syncNewerDataRecordsToCib(host.env, 'all');
-
-    assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
+    await syncDrbd(host.env);
+    assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 
-  it('removes its record after the resync', async () => {
+  it('lists its new mirror before it deletes its entry', async () => {
     const host = await settled();
     await losePeer(host);
     host.setState('primary');
-    await syncNewerDataRecordsToCib(host.env, 'handler');
-    assert.equal(host.properties.has(OWN), false);
-  });
-});
-
-describe('a node whose mirror is in sync again while another node is absent', () => {
-  const ABSENCE = `drbd-copy-absent-${VOLUME}-c`;
-
-  async function resyncWithoutC(): Promise<DrbdHost> {
-    const host = await settled();
-    await losePeer(host);
-    host.nodes = { a: {}, b: {}, c: { online: false } };
-    host.setState('primary');
+    host.settings = formatSettings(0, VOLUME, true, '192.0.2.14');
     host.changes.length = 0;
-    return host;
-  }
-
-  /** Returns a node that has stored an absence record, after a CIB without it has replaced its own. */
-  async function loseAbsenceRecord(): Promise<DrbdHost> {
-    const host = await resyncWithoutC();
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    host.properties.delete(ABSENCE);
-    host.properties.set('drbd-guard-a', 'incomplete');
-    host.changes.length = 0;
-    return host;
-  }
-
-  it('stores an absence record before it deletes its own record', async () => {
-    const host = await resyncWithoutC();
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    assert.deepEqual(host.changes, [`set ${ABSENCE} absent`, `delete ${OWN}`]);
-  });
-
-  it('keeps its record if it cannot store the absence record', async () => {
-    const host = Object.assign(await resyncWithoutC(), { failing: /--xml-pipe/ });
-    const outcome = await syncNewerDataRecordsToCib(host.env, 'all');
-    assert.deepEqual([outcome.kind, host.changes], ['failed', []]);
-  });
-
-  it('restores a lost absence record before it ends the state "incomplete"', async () => {
-    const host = await loseAbsenceRecord();
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    assert.deepEqual(host.changes, [`set ${ABSENCE} absent`, 'set drbd-guard-a guarded', RAISE]);
-  });
-
-  it('does not try to set its guard while it cannot restore that record', async () => {
-    const host = Object.assign(await loseAbsenceRecord(), { failing: /--xml-pipe/ });
-    host.commands.length = 0;
-
-    const outcome = await syncNewerDataRecordsToCib(host.env, 'all');
-
-    const writes = host.commands.filter((line) => line.includes('--xml-pipe'));
-    assert.deepEqual([outcome.kind, writes.length], ['failed', 1]);
-  });
-
-  it('remembers a lost absence record until it has write quorum', async () => {
-    const host = await loseAbsenceRecord();
-    host.properties.delete('drbd-guard-a');
-    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'no quorum' }).env, 'all');
-    await syncNewerDataRecordsToCib(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
-    assert.equal(host.properties.has(ABSENCE), true);
-  });
-
-  it('does not restore an absence record that the master has deleted', async () => {
-    const host = await loseAbsenceRecord();
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    host.properties.delete(ABSENCE);
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    assert.equal(host.properties.has(ABSENCE), false);
+    await syncDrbd(host.env);
+    assert.deepEqual(host.changes, [`set ${OWN_LIST} current`, `delete ${OWN}`, RAISE]);
   });
 });
 
@@ -225,7 +138,7 @@ describe('a mirror that breaks during a live migration', () => {
     host.setState('suspended');
     host.call();
     host.elapsedMs += ageSeconds * 1_000;
-    await syncNewerDataRecordsToCib(host.env, 'handler');
+    await answerFencePeerCalls(host.env);
     return host.verdict;
   }
 
@@ -259,10 +172,10 @@ describe('a mirror that breaks during a live migration', () => {
     const host = await settled();
     host.setState('demoted');
     host.call();
-    await syncNewerDataRecordsToCib(host.env, 'handler');
+    await answerFencePeerCalls(host.env);
     assert.deepEqual([host.verdict, host.changes], ['call', []]);
     host.properties.set(PEER_RECORD, recordOf('b'));
-    await syncNewerDataRecordsToCib(host.env, 'handler');
+    await answerFencePeerCalls(host.env);
     assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
   });
 
@@ -274,26 +187,20 @@ describe('a mirror that breaks during a live migration', () => {
 });
 
 it('an outdated copy is not promoted, and stores no record', async () => {
-  const host = new DrbdHost('waiting', { ...GUARDED, [PEER_RECORD]: recordOf('b') });
+  const host = new DrbdHost('waiting', { ...LISTED, [PEER_RECORD]: recordOf('b') });
   host.call();
-  await syncNewerDataRecordsToCib(host.env, 'handler');
+  await answerFencePeerCalls(host.env);
   assert.deepEqual([host.verdict, host.changes], ['refuse', []]);
 });
 
-it('an outdated copy is not promoted while Pacemaker is stopped, until it has caught up', async () => {
-  const host = new DrbdHost('waiting', { ...GUARDED, [PEER_RECORD]: recordOf('b') });
-  const promote = async (): Promise<string> => {
-    host.setState('waiting');
-    host.call();
-    await syncNewerDataRecordsToCib(host.env, 'handler');
-    return host.verdict;
-  };
+it('no copy is promoted alone while Pacemaker is stopped', async () => {
+  const host = await settled();
   await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
   host.pacemaker = 'stopped';
-  assert.equal(await promote(), 'refuse');
-  host.setState('secondary');
-  await syncNewerDataRecordsToCib(host.env, 'handler');
-  assert.equal(await promote(), 'allow');
+  host.setState('waiting');
+  host.call();
+  await answerFencePeerCalls(host.env);
+  assert.equal(host.verdict, 'refuse');
 });
 
 describe('a node that cannot read its own state', () => {
@@ -302,60 +209,78 @@ describe('a node that cannot read its own state', () => {
     ['refuses a promotion, which would otherwise hang', 'waiting', 'refuse', /^$/],
   ] as const) {
     it(title, async () => {
-      const host = new DrbdHost(state, GUARDED);
+      const host = new DrbdHost(state, LISTED);
       host.env.files.remove(`${DATA}/ssconf_node_list`);
       host.call();
-      await syncNewerDataRecordsToCib(host.env, 'handler');
+      await answerFencePeerCalls(host.env);
       assert.equal(host.verdict, verdict);
       assert.match(listProblems(host).join(), problems);
     });
   }
 });
 
-describe('the guard of a node', () => {
-  it('comes after the helper, and after the policy of each device', async () => {
+describe('a running guest', () => {
+  const FREE = [`set ${OWN_LIST} free`, RAISE];
+  const FREE_FILE = `${DRBD_FREE_DIR}/resource0`;
+
+  it('is current only after the helper and the policy are installed', async () => {
     const host = Object.assign(new DrbdHost('primary', HANDLER), { hasPolicy: false });
-    await syncNewerDataRecordsToCib(host.env, 'all');
-    const policy = 'disk-options 0 --fencing=resource-and-stonith';
-    assert.deepEqual(host.changes, [`helper ${DRBD_HELPER_PATH}`, policy, 'set drbd-guard-a guarded', RAISE]);
+    host.beforeCommand = (line) =>
+      Object.assign(host, { hasPolicy: host.hasPolicy || line.includes('--fencing') });
+    await syncDrbd(host.env);
+
+    const installed = [`helper ${DRBD_HELPER_PATH}`, 'disk-options 0 --fencing=resource-and-stonith'];
+    assert.deepEqual(host.changes, [...FREE, ...installed, `set ${OWN_LIST} current`, RAISE]);
   });
 
-  for (const [why, release] of [
-    ['during a pause', (host: DrbdHost) => host.properties.set('pause-1', 'unreadable')],
+  for (const [why, change] of [
+    ['before Pacemaker stops', (host: DrbdHost) => host.disk.put(PACEMAKER_STOPPING_FILE, '')],
     [
-      'in observe-only',
+      'in observe mode',
       (host: DrbdHost) => host.disk.put(`${DATA}/ssconf_cluster_tags`, 'ocf:observe-only\n'),
     ],
-    ['before Pacemaker stops', (host: DrbdHost) => host.disk.put(PACEMAKER_STOPPING_FILE, '')],
+    ['without fencing', (host: DrbdHost) => Object.assign(host, { hasFencing: false })],
   ] as const) {
-    it(`is released ${why}: first the others stop relying on it, and then the node is free`, async () => {
+    it(`is freed ${why}, but only after the commit`, async () => {
       const host = await settled();
-      release(host);
-      await syncNewerDataRecordsToCib(host.env, 'all');
-      assert.deepEqual(host.changes, ['set drbd-guard-a releasing', RAISE, 'delete drbd-guard-a']);
+      change(host);
+      host.afterWrite = () => assert.equal(host.disk.stat(FREE_FILE).kind, 'missing');
+      await syncDrbd(host.env);
+      assert.deepEqual(host.changes, FREE);
+
       host.pacemaker = 'no quorum';
       assert.equal(await losePeer(host), 'allow');
     });
   }
 
-  it('is released for the remaining nodes, after its own, when its stop ends the majority', async () => {
-    const host = Object.assign(await settled({ ...HANDLER, 'drbd-guard-b': 'guarded' }), {
-      nodes: { a: {}, b: {}, c: { online: false } },
-    });
-    await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
-    const withdrawal = (node: string) => [
-      `set drbd-guard-${node} releasing`,
-      RAISE,
-      `delete drbd-guard-${node}`,
-    ];
-    assert.deepEqual(host.changes, [...withdrawal('a'), ...withdrawal('b')]);
-  });
-
-  it('cannot be released without quorum', async () => {
+  it('is not freed without quorum', async () => {
     const host = Object.assign(await settled(), { pacemaker: 'no quorum' });
     await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
-    assert.deepEqual([await losePeer(host), host.changes], ['call', []]);
+    assert.deepEqual([host.changes, await losePeer(host)], [[], 'call']);
   });
+
+  it('asks again before the list calls it current', async () => {
+    const host = await settled();
+    await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
+    host.disk.remove(PACEMAKER_STOPPING_FILE);
+    host.afterWrite = () => assert.equal(host.disk.stat(FREE_FILE).kind, 'missing');
+    await syncDrbd(host.env);
+    assert.match(host.properties.get(OWN_LIST) ?? '', /^current/);
+  });
+
+  it('is not listed until the records have the current format', async () => {
+    const host = await settled({ 'drbd-handler': '/bin/true' });
+    assert.equal(host.properties.has(OWN_LIST), false);
+  });
+});
+
+it('one of two nodes notes that it has been in a majority, and one of three does not', async () => {
+  const pair = Object.assign(new DrbdHost('secondary', HANDLER), { nodes: { a: {}, b: {} } });
+  const three = new DrbdHost('secondary', HANDLER);
+  for (const host of [pair, three]) await syncDrbd(host.env);
+
+  assert.match(pair.changes.join(), /ganeti-seen-majority/);
+  assert.doesNotMatch(three.changes.join(), /ganeti-seen-majority/);
 });
 
 describe('a crash between two writes', () => {
@@ -364,7 +289,7 @@ describe('a crash between two writes', () => {
     host.afterWrite = () => {
       throw new Error('killed');
     };
-    await assert.rejects(syncNewerDataRecordsToCib(host.env, 'all'), /killed/);
+    await assert.rejects(syncDrbd(host.env), /killed/);
     host.afterWrite = () => {};
   }
 
@@ -376,24 +301,15 @@ describe('a crash between two writes', () => {
     await crashAfterWrite(host);
     assert.deepEqual([host.verdict, host.changes], ['call', [SET_OWN]]);
 
-    await syncNewerDataRecordsToCib(host.env, 'handler');
+    await answerFencePeerCalls(host.env);
     assert.deepEqual([host.verdict, host.changes], ['allow', [SET_OWN, SET_OWN, RAISE]]);
   });
 
-  it('leaves a node bound by its new guard, even without Pacemaker', async () => {
-    const host = new DrbdHost('primary', HANDLER);
-    await crashAfterWrite(host);
-    assert.equal(host.properties.get('drbd-guard-a'), 'guarded');
-
-    host.pacemaker = 'stopped';
-    assert.equal(await losePeer(host), 'call');
-  });
-
-  it('leaves a node bound by a guard that is being released', async () => {
+  it('leaves a guest bound that was about to be freed', async () => {
     const host = await settled();
     host.disk.put(PACEMAKER_STOPPING_FILE, '');
     await crashAfterWrite(host);
-    assert.equal(host.properties.get('drbd-guard-a'), 'releasing');
+    assert.match(host.properties.get(OWN_LIST) ?? '', /^free/);
 
     host.pacemaker = 'no quorum';
     assert.equal(await losePeer(host), 'call');
@@ -408,28 +324,29 @@ describe('the removal of the handler', () => {
     assert.equal(host.disk.read(DRBD_HELPER_PATH).value, undefined);
   });
 
+  it('empties the list first', async () => {
+    const host = await settled();
+    host.properties.delete('drbd-handler');
+    await syncDrbd(host.env);
+    assert.deepEqual(host.changes.slice(0, 3), [
+      `delete ${OWN_LIST}`,
+      RAISE,
+      'disk-options 0 --fencing=dont-care',
+    ]);
+  });
+
   it("leaves the site's own policy alone", async () => {
     const host = new DrbdHost('primary', {});
-    await syncNewerDataRecordsToCib(host.env, 'all');
+    await syncDrbd(host.env);
     assert.deepEqual([host.changes, host.disk.read(KERNEL_HELPER).value], [[], '/bin/true\n']);
   });
 });
 
-it('a node whose Pacemaker stops marks its connections as lost', async () => {
-  const host = await settled();
-  const readEnd = (): unknown =>
-    JSON.parse(host.disk.read(DRBD_CONNECTION_HISTORY_FILE).value ?? '').minors[0].end;
-  assert.equal(readEnd(), undefined);
-  await runGanetiDrbdSubcommand(host.env, 'pacemaker-stops');
-  assert.equal(readEnd(), 'lost');
-});
-
 describe('after a fencing', () => {
-  it('the connection to that node is ended, and its history says so', async () => {
+  it('the connection to that node is ended', async () => {
     const host = new DrbdHost('secondary', {});
     await disconnectFencedPeers(host.env, ['192.0.2.13']);
     assert.deepEqual(host.changes, ['disconnect ipv4:192.0.2.12:11000 ipv4:192.0.2.13:11000 --force']);
-    assert.match(host.disk.read(DRBD_CONNECTION_HISTORY_FILE).value ?? '', /"end":"fenced"/);
   });
 
   it('the connection to another node stays', async () => {

@@ -3,17 +3,18 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { runGanetiDrbdSubcommand } from '../../../src/drbd/program.ts';
-import { syncNewerDataRecordsToCib } from '../../../src/drbd/sync.ts';
+import { syncDrbd } from '../../../src/drbd/sync.ts';
 import { readOriginalUsermodeHelper } from '../../../src/drbd/usermode-helper.ts';
 import { DONE } from '../../../src/env/attempt.ts';
 import { DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import { formatSettings, VOLUME } from './devices.ts';
 import {
   DrbdHost,
-  GUARDED,
   HANDLER,
   KERNEL_HELPER,
+  LISTED,
   losePeer,
+  OWN_LIST,
   RAISE,
   SECOND_VOLUME,
   SET_OWN,
@@ -32,28 +33,25 @@ for (const path of ['/bin/x; reboot', 'reboot; /bin/x', DRBD_HELPER_PATH]) {
 it('the helper is selected for the next load of the module, until it is removed', async () => {
   const host = new DrbdHost('primary', HANDLER);
   for (const file of ['/proc/drbd', KERNEL_HELPER]) host.disk.remove(file);
-  await syncNewerDataRecordsToCib(host.env, 'all');
+  await syncDrbd(host.env);
   assert.equal(host.disk.read(MODPROBE_FILE).value, `options drbd usermode_helper=${DRBD_HELPER_PATH}\n`);
-  assert.deepEqual(host.changes, ['set drbd-guard-a guarded', RAISE]);
+  assert.deepEqual(host.changes, []);
 
   await runGanetiDrbdSubcommand(host.env, 'off');
   assert.equal(host.disk.stat(MODPROBE_FILE).kind, 'missing');
 });
 
-it('an installed helper needs no write, so a full disk does not end the guard', async () => {
+it('an installed helper needs no write, so it keeps working on a full disk', async () => {
   const host = await settled();
   host.disk.fault = 'full';
-  assert.deepEqual([await syncNewerDataRecordsToCib(host.env, 'all'), host.changes], [DONE, []]);
+  assert.deepEqual([await syncDrbd(host.env), host.changes], [DONE, []]);
 });
 
 it('a diskless device gets neither the policy nor a record', async () => {
   const host = await settled();
   for (const entry of ['dm-0', 'dm-1']) host.disk.remove(`/sys/block/drbd0/slaves/${entry}/dm/name`);
   host.settings = formatSettings(0, VOLUME, false).replace(/ disk\t.*/, '');
-  assert.deepEqual(
-    [await losePeer(host), await syncNewerDataRecordsToCib(host.env, 'all'), host.changes],
-    ['refuse', DONE, []],
-  );
+  assert.deepEqual([await losePeer(host), await syncDrbd(host.env), host.changes], ['refuse', DONE, []]);
 });
 
 for (const [step, fault] of [
@@ -64,15 +62,13 @@ for (const [step, fault] of [
     (host: DrbdHost) => Object.assign(host, { failing: /disk-options 1/ }),
   ],
 ] as const) {
-  it(`a node that cannot ${step} releases its guard`, async () => {
-    const host = new DrbdHost('primary', GUARDED);
+  it(`a node that cannot ${step} does not list its copy as current`, async () => {
+    const host = new DrbdHost('primary', LISTED);
     host.setState('primary', 'primary');
     host.settings = formatSettings(0, VOLUME, false) + formatSettings(1, SECOND_VOLUME, false);
     fault(host);
-    assert.deepEqual(
-      [(await syncNewerDataRecordsToCib(host.env, 'all')).kind, host.properties.has('drbd-guard-a')],
-      ['failed', false],
-    );
+    assert.equal((await syncDrbd(host.env)).kind, 'failed');
+    assert.match(host.properties.get(OWN_LIST) ?? '', /^free\S+ free\S+$|^free\S+$/);
   });
 }
 
@@ -85,6 +81,7 @@ it('the helper stays as long as a device keeps the policy', async () => {
 it('the removal does not resume a device without the policy', async () => {
   const host = await settled();
   host.hasPolicy = false;
+  host.properties.clear();
   assert.deepEqual(
     [await runGanetiDrbdSubcommand(host.env, 'off'), host.changes],
     [DONE, ['helper /bin/true']],
@@ -93,6 +90,6 @@ it('the removal does not resume a device without the policy', async () => {
 
 it('a device that was suspended before our helper was installed is recorded and resumed', async () => {
   const host = new DrbdHost('suspended', HANDLER);
-  await syncNewerDataRecordsToCib(host.env, 'all');
+  await syncDrbd(host.env);
   assert.deepEqual(host.changes.slice(0, 3), [SET_OWN, RAISE, 'resume-io 0']);
 });

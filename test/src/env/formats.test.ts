@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { listIgnoredTags } from '../../../src/cluster/rules/setting-tags.ts';
 import { SETTINGS } from '../../../src/cluster/rules/settings.ts';
-import { readLocalDrbdState, updateLocalDrbdState } from '../../../src/drbd/local-state.ts';
+import { readMemory, saveMemory } from '../../../src/drbd/memory.ts';
 import { formatStored, migrateStored } from '../../../src/env/formats.ts';
 import * as paths from '../../../src/env/paths.ts';
 import { FaultReportStore } from '../../../src/incidents/report-store.ts';
@@ -81,11 +81,11 @@ describe('the first change to a file of 0.2.0 keeps its content, needs no backup
 
   it('in the DRBD state', () => {
     const { env } = loadSample(machine.env, '0.2.0/lab');
-    const before = readLocalDrbdState(env);
-    updateLocalDrbdState(env, { incomplete: ['h2'] });
+    const before = readMemory(env);
+    saveMemory(env, before);
 
-    assert.deepEqual(readLocalDrbdState(env), { ...before, incomplete: ['h2'] });
-    assertWritten(env, paths.DRBD_STATE_FILE, 1);
+    assert.deepEqual([readMemory(env), Object.keys(before).length], [before, 1]);
+    assertWritten(env, paths.DRBD_STATE_FILE, 2);
   });
 
   it('in the list of shunned nodes', () => {
@@ -117,6 +117,36 @@ describe('the first change to a file of 0.2.0 keeps its content, needs no backup
   });
 });
 
+describe('the DRBD records of 0.2.0', () => {
+  const AHEAD = 'ganeti-ha-drbd-ahead-v-';
+  const migrate = (properties: object) => migrateStored('properties', properties);
+
+  it('are dropped, except for the copies that are ahead', () => {
+    const kept = { [`${AHEAD}a`]: 'ahead T1 v a', 'ganeti-ha-drbd-handler': '/bin/true' };
+    const names = ['exempt', 'guard-a', 'stopped-v', 'copy-absent-v-a', 'copy-left-v-a'];
+    const obsolete = Object.fromEntries(names.map((name) => [`ganeti-ha-drbd-${name}`, 'left T1 v a']));
+
+    assert.deepEqual(migrate({ ...kept, ...obsolete }), kept);
+  });
+
+  it('keep a consent that has been used, and forget one that has not', () => {
+    const givenUp = { [`${AHEAD}a`]: 'given-up T1 v a' };
+
+    assert.deepEqual(migrate(givenUp), { [`${AHEAD}a`]: 'ahead T1 v a' });
+    assert.deepEqual(migrate({ ...givenUp, [`${AHEAD}b`]: 'ahead T2 v b' }), {
+      [`${AHEAD}b`]: 'ahead T1 v b accepted',
+    });
+  });
+
+  it('on a node become its memory, whether or not the CIB had them', () =>
+    assert.deepEqual(
+      migrateStored('drbd', { duty: { kind: 'none' }, recorded: { v: 1 }, unrecorded: { w: 2 } }),
+      {
+        ahead: { v: 1, w: 2 },
+      },
+    ));
+});
+
 it('the block of 0.2.0 in /etc/default/ganeti is the one that this version writes', () => {
   assert.equal(loadSample(machine.env, '0.2.0/lab').text('default-ganeti.block'), GANETI_DEFAULTS_BLOCK);
 });
@@ -145,14 +175,8 @@ describe('a format of a later version', () => {
     env.files.put(path, JSON.stringify({ ...JSON.parse(env.files.read(path).value ?? ''), format: 99 }));
 
   it('is not read, and neither is a format that is no number', () => {
-    for (const format of [2, 0, 1.5, '1', null]) assert.equal(migrateStored('drbd', { format }), undefined);
+    for (const format of [3, 0, 1.5, '1', null]) assert.equal(migrateStored('drbd', { format }), undefined);
     assert.deepEqual(migrateStored('drbd', JSON.parse(formatStored('drbd', { a: 1 }))), { a: 1 });
-  });
-
-  it('makes a node record each write to a broken mirror', () => {
-    const { env } = loadSample(machine.env, '0.2.0/simulator');
-    relabel(env, paths.DRBD_STATE_FILE);
-    assert.deepEqual(readLocalDrbdState(env).duty, { kind: 'all', except: [] });
   });
 
   it('counts as a damaged list of shunned nodes, not as an empty one', () => {
@@ -170,9 +194,9 @@ describe('a format of a later version', () => {
     };
 
     assert.equal((await label(1)).kind, 'ok');
-    assert.deepEqual(await label(2), {
+    assert.deepEqual(await label(3), {
       kind: 'unknown',
-      message: 'the records in Pacemaker have format 2, which needs a newer version of ganeti-ha',
+      message: 'the records in Pacemaker have format 3, which needs a newer version of ganeti-ha',
     });
   });
 });

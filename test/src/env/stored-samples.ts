@@ -3,8 +3,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readSerialMarkingSelfOffline } from '../../../src/cluster/peers.ts';
-import { readLocalDrbdState } from '../../../src/drbd/local-state.ts';
-import { parseDrbdCibState } from '../../../src/drbd/rules/newer-data-records.ts';
+import { readMemory } from '../../../src/drbd/memory.ts';
+import { queryCopyList } from '../../../src/drbd/store.ts';
 import { readOriginalUsermodeHelper } from '../../../src/drbd/usermode-helper.ts';
 import type { Env } from '../../../src/env/env.ts';
 import * as paths from '../../../src/env/paths.ts';
@@ -12,7 +12,7 @@ import { repairNode } from '../../../src/incidents/node-hook.ts';
 import { FaultReportStore } from '../../../src/incidents/report-store.ts';
 import { parseTemporaryMoveTags } from '../../../src/maintenance/rules/tags.ts';
 import { readQueueDrainRecord } from '../../../src/master/queue-drain.ts';
-import { CIB_FILE, queryGanetiHaProperties } from '../../../src/pacemaker/cib.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { readFenceDeviceBans } from '../../../src/pacemaker/fence-device-bans.ts';
 import { readFencingDelayRecords } from '../../../src/pacemaker/fencing-delays.ts';
 import { readBootIdsBeforePowerCycle } from '../../../src/pacemaker/power-cycles.ts';
@@ -64,7 +64,7 @@ const READERS: Readonly<Record<string, (env: Env, text: string) => unknown>> = {
   'setup.json': readSetupRecord,
   'logbook.json': readLogbook,
   'events.jsonl': (env) => readEntriesSince(env, 0),
-  'drbd.json': readLocalDrbdState,
+  'drbd.json': readMemory,
   'ha-drbd-helper': readOriginalUsermodeHelper,
   'shunned.json': readShunEntries,
   'queue-drained.json': readQueueDrainRecord,
@@ -76,7 +76,7 @@ const READERS: Readonly<Record<string, (env: Env, text: string) => unknown>> = {
     return repairNode({ ...env, vars: { GANETI_MAINTD_REQUEST: JSON.stringify(request) } });
   },
   'cib-configuration.xml': async (env) => ({
-    drbd: parseDrbdCibState((await queryGanetiHaProperties(env, 1_000)).value ?? {}),
+    drbd: await queryCopyList(env, undefined),
     overrides: await readAdminOverrides(env),
     delays: readFencingDelayRecords(env),
     powerCycles: readBootIdsBeforePowerCycle(env),

@@ -18,7 +18,6 @@ type Answered = Extract<NodeGuestsReport, { kind: 'answered' }>;
 
 const VOLUME = 'disk-of-web';
 const TWO_MIRRORS = { instances: [MIRRORED, { ...MIRRORED, name: 'db' }] };
-const HISTORY = { connectedMs: 5, end: 'lost' };
 
 function onNode<T>(
   cluster: ScriptedCluster,
@@ -149,11 +148,10 @@ it('the disks of one instance are picked from those of its node', async () => {
 it('a report of the mirrors counts only if it is complete', async () => {
   const cluster = await scriptedCluster({ instances: [MIRRORED] });
   const device = 'cs:StandAlone ro:Primary/Unknown ds:UpToDate/DUnknown';
-  cluster.setMirrors('h3', [device], { minors: { 0: HISTORY } }, { unrecorded: { [VOLUME]: 6 } });
+  cluster.setMirrors('h3', [device], { format: 2, ahead: { [VOLUME]: 6 } });
   assert.partialDeepStrictEqual((await ask(cluster, 'h3')).drbd.get(VOLUME), {
     device: { connection: 'StandAlone' },
-    history: HISTORY,
-    unrecordedSinceMs: 6,
+    aheadSinceMs: 6,
   });
 
   cluster.replyFromHook('h3 report-mirrors', ` 0: ${device} C r-----`);
@@ -226,15 +224,14 @@ it('no metadata is read for a copy that can connect, has a device, or was not re
   assert.deepEqual(cluster.listCalls(/inspect-copies/), []);
 });
 
-it('the unrecorded writes of an idle copy still make the copy on its offline peer outdated', async () => {
+it('the unrecorded writes of version 0.2.0 on an idle copy still make the copy on its offline peer outdated', async () => {
   const cluster = await scriptedCluster({ instances: [MIRRORED], offline: ['h2'] });
   cluster.setMirrors('h2', []);
-  cluster.setMirrors('h3', [], { minors: { 0: HISTORY } }, { unrecorded: { [VOLUME]: 6 } });
+  cluster.setMirrors('h3', [], { unrecorded: { [VOLUME]: 6 } });
   cluster.reply('h2 instance_list', []);
   cluster.replyFromHook('h3 inspect-copies', { incomplete: [], outdated: [] });
 
-  const { answers, instances } = await cluster.observe();
+  const { instances } = await cluster.observe();
   assert.deepEqual(cluster.listCalls(/inspect-copies/), ['h3 inspect-copies']);
-  assert.deepEqual(expectAnswer(answers.get('h3')).drbd.get(VOLUME)?.history, HISTORY);
-  assert.deepEqual(instances.get('web')?.badCopies, [{ node: 'h2', kind: 'outdated', sinceMs: 6 }]);
+  assert.deepEqual(instances.get('web')?.badCopies?.at(-1), { node: 'h2', kind: 'outdated', sinceMs: 6 });
 });

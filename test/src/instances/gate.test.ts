@@ -177,13 +177,13 @@ it('a failover that would not stop the guest on its primary node is refused', as
   assert.match(await askGate(cluster, FAILOVER_WITHOUT_CONSISTENCY), /may still run on h3.*gnt-ha fence h3/);
 });
 
-it('the offline flag of a silent node is trusted only while Pacemaker does not answer', async () => {
+it('the offline flag of a silent node is not trusted, even while Pacemaker does not answer', async () => {
   const cluster = await scriptedCluster({ offline: ['h3'] });
   cluster.silence('h3');
   assert.match(await askGate(cluster, FAILOVER), /may still run on h3/);
 
   cluster.sim.command('kill-cluster h1 h2 h3');
-  assert.equal(await askGate(cluster, FAILOVER), PASSED);
+  assert.match(await askGate(cluster, FAILOVER), /may still run on h3.*--reason=ha-force/);
 
   cluster.setProcess('h3', RUNNING);
   assert.match(await askGate(cluster, FAILOVER), /process on h3/);
@@ -192,7 +192,7 @@ it('the offline flag of a silent node is trusted only while Pacemaker does not a
 it('a failover to an outdated copy is refused with advice about that copy', async () => {
   const cluster = await scriptedCluster({ instances: [MIRRORED] });
   cluster.setMirrors('h2', ['cs:StandAlone ro:Secondary/Unknown ds:Outdated/DUnknown']);
-  assert.match(await askGate(cluster, FAILOVER), /copy on h2 lacks the writes.*--accept-old-copy web/);
+  assert.match(await askGate(cluster, FAILOVER), /copy on h2 lacks the latest writes.*--accept-old-copy web/);
 });
 
 it('a gate that lacks the instance, config.data or ssconf keeps no guest down', async () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { MAX_FENCING_TO_OFFLINE_MS } from '../../../src/cluster/rules/dead.ts';
-import { EMPTY_DRBD_CIB_STATE } from '../../../src/drbd/rules/newer-data-records.ts';
+import { EMPTY_LIST } from '../../../src/drbd/rules/list.ts';
 import type { NodeGuestsReport } from '../../../src/instances/facts.ts';
 import {
   observeInstances,
@@ -71,25 +71,25 @@ it('without config.data no node counts as dead, and the DRBD records are still r
   cluster.addJob(opcode('INSTANCE_MIGRATE'), 'error');
   cluster.addJob(opcode('INSTANCE_MIGRATE', { instance_name: 'db' }), 'running');
 
-  const { access, answers, instances, records } = await cluster.observe({
+  const { access, answers, instances, list } = await cluster.observe({
     membership: membershipWith({ h3: FENCED }),
   });
   assert.deepEqual(
     [access, answers.get('h3')?.kind, instances.get('web')?.state.kind],
     [undefined, 'no-reply', 'unknown'],
   );
-  assert.notEqual(records, EMPTY_DRBD_CIB_STATE);
+  assert.notEqual(list, EMPTY_LIST);
 });
 
 it('the DRBD records are read if DRBD is enabled or in use, but not without Pacemaker', async () => {
   for (const instance of [SHARED, MIRRORED]) {
     const cluster = await scriptedCluster({ instances: [BYSTANDER, instance] });
     cluster.setConfigField('enabled_disk_templates', ['sharedfile']);
-    assert.equal((await cluster.observe()).records === EMPTY_DRBD_CIB_STATE, instance === SHARED);
+    assert.equal((await cluster.observe()).list === EMPTY_LIST, instance === SHARED);
 
     cluster.setConfigField('enabled_disk_templates', ['drbd']);
-    assert.notEqual((await cluster.observe()).records, EMPTY_DRBD_CIB_STATE);
-    assert.equal((await cluster.observe({ membership: NO_PACEMAKER })).records, EMPTY_DRBD_CIB_STATE);
+    assert.notEqual((await cluster.observe()).list, EMPTY_LIST);
+    assert.equal((await cluster.observe({ membership: NO_PACEMAKER })).list, EMPTY_LIST);
   }
 });
 

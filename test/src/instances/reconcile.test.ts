@@ -5,6 +5,7 @@ import { it } from 'node:test';
 import { type ReconcileRequest, reconcileInstances } from '../../../src/instances/reconcile.ts';
 import { formatReconcileReasonSource } from '../../../src/instances/rules/reconnect.ts';
 import type { InstanceEvent } from '../../../src/state/event-log.ts';
+import { toVolumeName } from '../../simulator/ganeti/config-file.ts';
 import { permissionContextWith } from '../permissions/contexts.ts';
 import {
   BYSTANDER,
@@ -152,7 +153,8 @@ it('a mirror that a failed migration has broken gets a cleanup', async () => {
 it('only our own reconnections since the break of the mirror delay the next one', async () => {
   const cluster = await withBrokenMirror();
   const connectedMs = cluster.nowMs - 1_000;
-  cluster.setMirrors('h2', [], { minors: { 0: { connectedMs } } });
+  const memory = { format: 2, ahead: { [toVolumeName('web')]: connectedMs } };
+  cluster.setMirrors('h3', ['cs:StandAlone ro:Primary/Unknown ds:UpToDate/DUnknown'], memory);
   cluster.addJob(opcode('INSTANCE_ACTIVATE_DISKS'), 'success');
   cluster.addJob(RECONNECTION, 'success', { atMs: connectedMs - 1 });
   assert.deepEqual(await reconcile(cluster), RECONNECTED);

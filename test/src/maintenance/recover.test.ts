@@ -281,17 +281,12 @@ describe('the warning about surviving copies', () => {
     );
   });
 
-  it('says since when a doubtful copy may lack writes', async () => {
-    const cluster = await after([], { instances: [DB] });
-    await cluster.on('h2', monitorLocalDrbdDevices);
-    cluster.command('power-off h3');
-    await cluster.pass(30);
-    assert.match(await warn(cluster), /If h3.lab.test has been off since then, nothing is missing/);
-  });
-
   it('says that one of two nodes that has booted alone may lose writes', async () => {
     const cluster = await coldStart(2, { instances: [{ ...DB, primary: 'h2', secondary: 'h1' }] });
-    assert.match(await warn(cluster, 'h2.lab.test'), /may lack the writes.*Boot h2.lab.test if you can/);
+    assert.match(
+      await warn(cluster, 'h2.lab.test'),
+      /may lack the latest writes.*Boot h2.lab.test if you can/,
+    );
   });
 });
 

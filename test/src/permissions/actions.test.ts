@@ -81,16 +81,6 @@ const ACTIONS: Readonly<
   requestGuestOrDrbdChangeOnNode: [
     (given) => nodes.requestGuestOrDrbdChangeOnNode(NODED, given, { kind: 'end-backup', instance: 'web' }),
   ],
-  requestEqualDrbdMetadata: [
-    (given) =>
-      nodes.requestEqualDrbdMetadata(NODED, given, {
-        kind: 'equalize-copies',
-        node: 'h2',
-        copies: [],
-        uuids: {},
-        shouldSeal: true,
-      }),
-  ],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
   grantQuorumToLoneNode: [(given) => power.grantQuorumToLoneNode(env, given), 'person'],
   submitNoOpTestJob: [(given) => jobs.submitNoOpTestJob(call, env, given, 1), 'person'],

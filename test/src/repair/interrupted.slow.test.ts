@@ -13,7 +13,8 @@ const POLICY = 'ganeti:watcher:autorepair:reinstall';
 
 /** h3 is dead. One of its instances has a copy on h1, one uses shared storage, and one has lost its only copy. */
 const CLUSTER = {
-  tags: [POLICY],
+  // Without Pacemaker no list names a DRBD copy, so its failover needs a consent.
+  tags: [POLICY, 'ocf:repair:prefer-availability'],
   instances: [
     { name: 'drbd.lab.test', template: 'drbd', pnode: 'h3.lab.test', snode: 'h1.lab.test' },
     { name: 'share.lab.test', template: 'sharedfile', pnode: 'h3.lab.test' },

@@ -289,10 +289,10 @@ describe('an outdated copy', () => {
     assert.deepEqual(await mayUse({ instances: [DB, { ...DB, name: 'db2', tags }] }), [false, true]);
   });
 
-  it('is accepted by a tag on the cluster or the group, or by the administrator', async () => {
+  it("is accepted by a tag on the cluster or the group, or in the administrator's dry run", async () => {
     assert.deepEqual(await mayUse({ tags }), [true]);
     assert.deepEqual(await mayUse({ group_tags: tags }), [true]);
-    assert.deepEqual(await mayUse({}, { acceptsOldCopy: true }), [true]);
+    assert.deepEqual(await mayUse({}, { assumesConsent: true }), [true]);
   });
 });
 

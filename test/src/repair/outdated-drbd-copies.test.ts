@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import { makeOutdatedDrbdCopiesPromotable } from '../../../src/repair/outdated-drbd-copies.ts';
 import { readUnexpiredProblemFiles } from '../../../src/state/problems.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -32,9 +33,8 @@ for (const [title, hasConsent] of [
     }));
     const snapshot = { ...pass, plan: { ...pass.plan, instances } };
     assert.equal(snapshot.plan.instances[0]?.action.kind, 'repair');
-    const { plan } = await makeOutdatedDrbdCopiesPromotable(env, snapshot, () =>
-      assert.fail('no writes are given up'),
-    );
+    const { plan } = await makeOutdatedDrbdCopiesPromotable({ env, trigger: 'maintd' }, snapshot);
+    assert.equal(env.files.read(EVENT_LOG_FILE).value?.includes('writes-given-up') ?? false, false);
     const codes = readUnexpiredProblemFiles(env).flatMap(({ problems }) => problems.map(({ code }) => code));
     assert.deepEqual([plan.instances, codes], [[], hasConsent ? ['GNH406'] : []]);
   });

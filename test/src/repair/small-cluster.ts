@@ -197,7 +197,7 @@ export const NO_OBSERVATION: RepairPassReport['instancesSnapshot'] = {
   jobs: [],
   instances: new Map(),
   answers: new Map(),
-  records: undefined,
+  list: undefined,
   access: undefined,
   waitedMs: 0,
 };

@@ -39,7 +39,7 @@ const listNotes = (record: FailureRecord) =>
 describe('the report of a failure', () => {
   const GIVEN_UP = { node: 'b', sinceMs: DIED_MS - 60_000 };
   const NOTE =
-    'web: its writes since 2026-11-21 02:59:00 UTC were given up, and only its old copy on b has them.';
+    'web: the writes since 2026-11-21 02:59:00 UTC were given up, and only its old copy on b has them.';
 
   for (const [title, givenUp, notes] of [
     ['says which copy has the writes that were given up', GIVEN_UP, [NOTE]],

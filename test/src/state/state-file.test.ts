@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { updateLocalDrbdState } from '../../../src/drbd/local-state.ts';
+import { saveMemory } from '../../../src/drbd/memory.ts';
 import type { Env } from '../../../src/env/env.ts';
 import * as paths from '../../../src/env/paths.ts';
 import { FaultReportStore } from '../../../src/incidents/report-store.ts';
@@ -60,7 +60,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
     },
   },
   [paths.DRBD_STATE_FILE]: {
-    write: (env, number) => updateLocalDrbdState(env, { duty: { kind: 'all', except: [`${number}`] } }),
+    write: (env, number) => saveMemory(env, { volume: number }),
   },
   [paths.OWN_NODE_MARKED_OFFLINE_FILE]: { write: markConfigOutdated, remove: clearConfigOutdated },
 };
@@ -76,10 +76,10 @@ const NEVER_REPLACED: readonly string[] = [
 /** What a newer version may make of a file. */
 const CHANGES: Readonly<Record<string, (text: string) => string>> = {
   'a new field': (text) => text.replace('{', '{"moon":1,'),
-  'a new field in its last entry': (text) => text.replace(/\{(?=")(?!.*\{")/, '{"moon":1,'),
+  'a new field in its last entry': (text) => text.replace(/\{(?=")(?!.*\{")/, '{"moon":"full",'),
   'a new kind of entry': (text) =>
     text.replace(
-      /"(?:restarted|evacuate|free|switchover|all)"|(?<="timeMs":|^\{"format":\d,"serial":)\d+/,
+      /"(?:restarted|evacuate|free|switchover|all)"|(?<="timeMs":|"volume":|^\{"format":\d,"serial":)\d+/,
       '"moonrise"',
     ),
   'a higher format number': (text) => JSON.stringify({ ...JSON.parse(text), format: 99 }),

@@ -15,7 +15,7 @@ import type { CheckFacts, MasterOnlyFacts, ValueOrUnknown } from '../../../../sr
 import type { CheckStatus } from '../../../../src/check/rules/finding.ts';
 import { assessCorosyncLinks } from '../../../../src/check/rules/links.ts';
 import { predictNodeFailureHandling, predictRecovery } from '../../../../src/check/rules/prediction.ts';
-import { EMPTY_DRBD_CIB_STATE } from '../../../../src/drbd/rules/newer-data-records.ts';
+import { EMPTY_LIST } from '../../../../src/drbd/rules/list.ts';
 import { DRBD_HELPER_PATH } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
@@ -185,7 +185,7 @@ const MASTER: MasterOnlyFacts = {
   queue: known({ kind: 'flowing' }),
   filter: known(undefined),
   drbd: { isEnabled: false, helper: undefined, diskOptions: [] },
-  drbdRecords: EMPTY_DRBD_CIB_STATE,
+  drbdList: EMPTY_LIST,
 };
 
 const PLACEMENT = {
@@ -798,8 +798,7 @@ describe('the line drbd', () => {
     readonly options?: string;
     readonly isObserving?: true;
     readonly isSilent?: true;
-    readonly isGuarded?: boolean;
-    readonly exempt?: readonly string[];
+    readonly mode?: 'ahead-only';
   }
 
   function assess({
@@ -807,8 +806,7 @@ describe('the line drbd', () => {
     options = '--fencing=resource-and-stonith',
     isObserving,
     isSilent,
-    isGuarded = true,
-    exempt = [],
+    mode,
     ...ofB
   }: Given): string {
     const good = {
@@ -823,26 +821,19 @@ describe('the line drbd', () => {
     const drbd = { isEnabled: true, helper: DRBD_HELPER_PATH, diskOptions: [{ group: undefined, options }] };
     const ssconf = { ...HEALTHY.snapshot.ssconf, clusterTags: isObserving ? ['ocf:observe-only'] : [] };
     const facts = { ...HEALTHY, snapshot: { ...HEALTHY.snapshot, ssconf } };
-    const guarded = [...readiness.keys()].filter((node) => isGuarded || node !== 'b');
-    const guards = new Map(guarded.map((node) => [node, 'guarded'] as const));
-    const drbdRecords = { ...EMPTY_DRBD_CIB_STATE, guards, exempt };
+    const drbdList = { ...EMPTY_LIST, mode: mode ?? EMPTY_LIST.mode };
     const { status, text } = assessDrbdConfiguration({
       ...facts,
-      master: { ...MASTER, readiness, drbd, drbdRecords },
+      master: { ...MASTER, readiness, drbd, drbdList },
     });
     return `${status}: ${text}`;
   }
 
-  const UNARMED = { helper: '/bin/true', isGuarded: false, device: { hasPolicy: false }, options: '' };
+  const UNARMED = { helper: '/bin/true', device: { hasPolicy: false }, options: '' };
 
   const cases: readonly (readonly [string, Given, RegExp])[] = [
     ['is content with the handler on all nodes', {}, /^ok: no DRBD device writes alone/],
-    ['names the exception for availability', { exempt: ['disk'] }, /^ok: .*except for instances/],
-    [
-      'is content with a node without the module',
-      { helper: undefined, isGuarded: false, devices: [] },
-      /^ok/,
-    ],
+    ['is content with a node without the module', { helper: undefined, devices: [] }, /^ok/],
     [
       'is content with DRBD that never ends a split brain',
       { device: { splitBrainPolicies: ['disconnect'] } },
@@ -869,7 +860,11 @@ describe('the line drbd', () => {
       { device: { hasPolicy: false } },
       /^warning: drbd4 on b has no fencing policy/,
     ],
-    ['warns of a node that promises nothing', { isGuarded: false }, /^warning: b may write alone/],
+    [
+      'warns while the list does not count',
+      { mode: 'ahead-only' },
+      /^warning: DRBD failovers need your consent/,
+    ],
     [
       'warns if the disk parameters have no policy',
       { options: '' },

@@ -1,12 +1,7 @@
-// How the output of /proc/drbd and `drbdsetup show` is read, and what a node remembers of its connections.
+// How the output of /proc/drbd and `drbdsetup show` is read.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import {
-  hasConnectedSinceBoot,
-  markConnectionsLost,
-  updateConnectionHistories,
-} from '../../../../src/drbd/rules/connection-history.ts';
 import {
   findDataVolume,
   hasPeerAddress,
@@ -111,57 +106,6 @@ describe('the settings of a device', () => {
   ] as const) {
     it(title, () => assert.equal(hasPeerAddress(parse(shown), address), expected));
   }
-});
-
-describe('the connection history of a device', () => {
-  const [CONNECTED, FENCED] = [{ connectedMs: 1 }, { connectedMs: 1, end: 'fenced' }] as const;
-  const LOST = { connectedMs: 1, end: 'lost' } as const;
-
-  for (const [title, before, state, fenced, expected] of [
-    ['notes the time of a connection', CONNECTED, 'secondary', [], { connectedMs: 9, end: undefined }],
-    [
-      'notes that it was still connected at the fencing',
-      CONNECTED,
-      'secondary',
-      [0],
-      { connectedMs: 9, end: 'fenced' },
-    ],
-    ['keeps that after the connection has ended', FENCED, 'stand-alone', [], FENCED],
-    ['notes a loss, and keeps the time of the last connection', CONNECTED, 'waiting', [], LOST],
-    ['is not changed by a fencing that comes after the loss', LOST, 'waiting', [0], LOST],
-    ['keeps the fencing while that connection is being ended', FENCED, 'secondary', [], FENCED],
-  ] as const) {
-    it(title, () =>
-      assert.deepEqual(updateConnectionHistories({ 0: before }, [deviceOf(state)], fenced, 9), {
-        0: expected,
-      }),
-    );
-  }
-
-  it('forgets an earlier fencing with the next connection', () => {
-    const later = updateConnectionHistories({ 0: FENCED }, [deviceOf('secondary')], [], 60_000);
-    assert.deepEqual(later, { 0: { connectedMs: 60_000, end: undefined } });
-  });
-
-  it('keeps a fencing for five seconds after it was noted', () => {
-    const endAt = (nowMs: number) =>
-      updateConnectionHistories(
-        { 0: { ...FENCED, connectedMs: 60_000 } },
-        [deviceOf('secondary')],
-        [],
-        nowMs,
-      )[0]?.end;
-    assert.deepEqual([endAt(64_999), endAt(65_000)], ['fenced', undefined]);
-  });
-
-  it('counts as lost when no monitor watches any more, unless it has seen the fencing', () =>
-    assert.deepEqual(markConnectionsLost({ 0: CONNECTED, 1: FENCED }), { 0: LOST, 1: FENCED }));
-
-  it('is enough to show that its node has met a peer', () =>
-    assert.ok(hasConnectedSinceBoot([undefined, LOST])));
-
-  it('stays when the device is gone', () =>
-    assert.deepEqual(updateConnectionHistories({ 0: LOST }, [], [], 9), { 0: LOST }));
 });
 
 for (const [title, names, volume] of [

@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   explainMissingCibWriteQuorum,
+  hasAllEntries,
   hasMajorityOfNodes,
   isFailoverImpossible,
-  isMajorityAbsent,
-  measurePartition,
+  mustNoteMajority,
 } from '../../../../src/drbd/rules/write-quorum.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/offline-node.ts';
@@ -20,6 +20,8 @@ const NODES = {
   unclean: { unclean: true, isMember: false },
   fenced: { isMember: false },
   'only Corosync': { isMember: true },
+  veteran: { online: true, isMember: true, attributes: { 'ganeti-seen-majority': '1' } },
+  stopping: { online: true, shutdown: true, isMember: true },
   joining: { online: true, pending: true, isMember: true },
   remote: { online: true, type: 'remote', isMember: false },
 } as const;
@@ -108,19 +110,42 @@ describe('the authority to store a record', () => {
 it('all members that are online count for the majority', () =>
   assert.ok(hasMajorityOfNodes(clusterStateOf())));
 
-describe('a majority', () => {
-  for (const [title, kinds, isAbsent] of [
-    ['is absent if one of three nodes is left', ['here', 'fenced', 'fenced', 'remote'], true],
-    ['is not absent if one of two nodes is left', ['here', 'fenced'], false],
+function stateOf(kinds: readonly (keyof typeof NODES)[]) {
+  const nodes = kinds.map((kind, id) => ({
+    ...goneNode(`n${id}`),
+    id: `${id}`,
+    attributes: {},
+    ...NODES[kind],
+  }));
+  return { ...clusterStateOf(), nodes };
+}
+
+describe('the whole list counts', () => {
+  for (const [title, kinds, isComplete] of [
+    ['with a majority', ['here', 'here', 'fenced'], true],
+    [
+      'with half of the nodes if one has been in a majority',
+      ['veteran', 'here', 'fenced', 'fenced', 'remote'],
+      true,
+    ],
+    ['unless one of two nodes has booted alone', ['here', 'fenced'], false],
+    ['unless most nodes are absent', ['veteran', 'fenced', 'fenced'], false],
+  ] as const) {
+    it(title, () => assert.equal(hasAllEntries(stateOf(kinds)), isComplete));
+  }
+});
+
+describe('a node notes its majority', () => {
+  for (const [title, kinds, isDue] of [
+    ['if the members can split in half', ['here', 'here', 'remote'], true],
+    ['unless their number is odd', ['here', 'here', 'here'], false],
+    ['unless it has done so', ['veteran', 'here'], false],
+    ['unless it has none', ['here', 'fenced'], false],
+    ['unless it is a remote node', ['remote', 'here', 'here'], false],
   ] as const) {
     it(title, () => {
-      const nodes = kinds.map((kind, id) => ({
-        ...goneNode(`n${id}`),
-        id: `${id}`,
-        attributes: {},
-        ...NODES[kind],
-      }));
-      assert.equal(isMajorityAbsent({ ...clusterStateOf(), nodes }), isAbsent);
+      const state = stateOf(kinds);
+      assert.equal(mustNoteMajority(state, state.nodes[0] ?? assert.fail()), isDue);
     });
   }
 });
@@ -129,36 +154,23 @@ describe('a failover after the loss of one more node', () => {
   for (const [title, kinds, weights, needed, isImpossible] of [
     ['is possible with three nodes', ['here', 'here', 'here'], [1, 1, 1], 2, false],
     ['is impossible with two of three nodes', ['here', 'here', 'fenced', 'remote'], [1, 1], 2, true],
+    ['is impossible if the third runs only Corosync', ['here', 'here', 'only Corosync'], [1, 1, 1], 2, true],
+    ['is impossible if the third stops Pacemaker', ['here', 'here', 'stopping'], [1, 1, 1], 2, true],
+    [
+      'is possible with three of four nodes if two votes are enough',
+      ['here', 'here', 'here', 'fenced'],
+      [1, 1, 1],
+      2,
+      false,
+    ],
     ['is possible until the third node is fenced', ['here', 'here', 'unclean'], [1, 1], 2, false],
     ['is possible before Pacemaker has missed it', ['here', 'here', 'just lost'], [1, 1], 2, false],
     ['is possible if the node with the fewest votes can be spared', ['here', 'here'], [2, 1], 2, false],
   ] as const) {
     it(title, () => {
-      const nodes = kinds.map((kind, id) => ({
-        ...goneNode(`n${id}`),
-        id: `${id}`,
-        attributes: {},
-        ...NODES[kind],
-      }));
       const byNode = new Map(weights.map((weight, id) => [`${id}`, weight]));
       const total = weights.reduce((sum: number, weight) => sum + weight, 0);
-      assert.equal(
-        isFailoverImpossible({ ...clusterStateOf(), nodes }, { total, needed, byNode }),
-        isImpossible,
-      );
+      assert.equal(isFailoverImpossible(stateOf(kinds), { total, needed, byNode }), isImpossible);
     });
   }
-});
-
-it('the last of three nodes has no majority, and the absent nodes have one', () => {
-  const nodes = (['here', 'fenced', 'fenced'] as const).map((kind, id) => ({
-    ...goneNode(`n${id}`),
-    id: `${id}`,
-    attributes: {},
-    ...NODES[kind],
-  }));
-  assert.deepEqual(measurePartition({ ...clusterStateOf(), nodes }), {
-    hasMajority: false,
-    isMajorityAbsent: true,
-  });
 });

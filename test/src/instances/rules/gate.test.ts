@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import type { Guest, GuestProcessState, UnusableDrbdCopy } from '../../../../src/instances/facts.ts';
 import {
   findGuestOperationRisk,
-  findOperationRiskWithoutPacemaker,
   type GuestOperationFacts,
   mayBeUnsafeToStartOrMove,
   toGuestOperation,
@@ -19,19 +18,12 @@ const START: GuestOperationFacts = {
   unseenOn: [],
   mirror: 'none',
   skipsPrimary: false,
-  isOwnRepair: false,
 };
 
 const on = (node: string, activity: GuestProcessState): Guest => ({ node, activity, detail: activity });
 
 const badOn = (node: string, kind: UnusableDrbdCopy['kind'] = 'outdated') =>
   ({ mirror: 'behind', badCopies: [{ node, kind, sinceMs: 0 }] }) as const;
-
-const FAILOVER_TO_ACCEPTED_COPY = {
-  operation: 'failover',
-  mirror: 'behind',
-  badCopies: [{ node: 'h2', kind: 'outdated', sinceMs: 0, wasAccepted: true }],
-} as const;
 
 const REFUSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
   'a start while the guest runs on another node': { guests: [on('h2', 'running')] },
@@ -41,12 +33,8 @@ const REFUSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
   },
   'a start on an outdated copy': badOn('h1'),
   'a failover to an outdated copy': { operation: 'failover', ...badOn('h2') },
-  'a repair that fails over to an outdated copy without consent': {
-    operation: 'failover',
-    isOwnRepair: true,
-    ...badOn('h2'),
-  },
-  'a failover by hand that relies on an earlier consent': FAILOVER_TO_ACCEPTED_COPY,
+  'a start on a copy that cannot be judged': { unjudged: ['h1'] },
+  'a failover to a copy that cannot be judged': { operation: 'failover', unjudged: ['h2'] },
   'a failover to a doubtful copy': { operation: 'failover', ...badOn('h2', 'doubtful') },
   'a failover to an incomplete copy': {
     operation: 'failover',
@@ -89,7 +77,8 @@ const REFUSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
 };
 
 const PASSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
-  'the repair for which an outdated copy was accepted': { ...FAILOVER_TO_ACCEPTED_COPY, isOwnRepair: true },
+  'a start although the other copy cannot be judged': { unjudged: ['h2'] },
+  'a cleanup beside a silent node': { operation: 'cleanup', unseenOn: ['h2'] },
   'a start on the newer copy': badOn('h2'),
   'a start on a copy that DRBD is updating': { ...badOn('h1'), mirror: 'syncing' },
   'a start on an incomplete copy, which DRBD refuses by itself': badOn('h1', 'incomplete'),
@@ -171,6 +160,7 @@ const DOUBTS: readonly (readonly [string, Partial<GuestOperationFacts>, boolean]
   ['is not listed by Ganeti', { guests: [{ ...on('h1', 'running'), isUnlisted: true }] }, true],
   ['may run on a silent node', { unseenOn: ['h2'] }, true],
   ['has an old copy', { mirror: 'behind' }, true],
+  ['has a primary copy that cannot be judged', { unjudged: ['h1'] }, true],
   ['has a resync', { mirror: 'syncing' }, true],
   ['is down, with an unknown mirror', { mirror: 'unknown' }, true],
 ];
@@ -180,21 +170,10 @@ for (const [what, facts, expected] of DOUBTS) {
     assert.equal(mayBeUnsafeToStartOrMove({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));
 }
 
-test('without Pacemaker the gate refuses for a process elsewhere, and for a silent target that is online', () => {
+test('the gate names the node whose fencing would remove the risk', () => {
   assert.match(
-    findOperationRiskWithoutPacemaker({ ...START, guests: [on('h2', 'running')] }, [])?.because ?? '',
+    findGuestOperationRisk({ ...START, guests: [on('h2', 'running')] })?.because ?? '',
     /process on h2/,
   );
-  assert.equal(findOperationRiskWithoutPacemaker({ ...START, unseenOn: ['h2'] }, [])?.unproven, 'h2');
-});
-
-test('without Pacemaker an administrator can still recover from a dead node', () => {
-  const failover = { ...START, operation: 'failover', unseenOn: ['h1'], skipsPrimary: true } as const;
-
-  assert.equal(findOperationRiskWithoutPacemaker(failover, []), undefined);
-  assert.equal(findOperationRiskWithoutPacemaker({ ...START, unseenOn: ['h2'] }, ['h2']), undefined);
-  assert.equal(
-    findOperationRiskWithoutPacemaker({ ...START, operation: 'cleanup', unseenOn: ['h2'] }, []),
-    undefined,
-  );
+  assert.equal(findGuestOperationRisk({ ...START, unseenOn: ['h2'] })?.unproven, 'h2');
 });

@@ -27,6 +27,7 @@ const WAITING = bad('b', 'outdated');
 const APART = { ...WAITING, apart: 'no-device' } as const;
 const REFUSING = { ...WAITING, apart: 'stand-alone' } as const;
 const DOWN = { state: { kind: 'down' }, apart: 'no-device' } as const;
+const STOPPED = { state: { kind: 'stopped' }, apart: 'no-device', isActive: false } as const;
 
 const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileJobKind | undefined])[] = [
   ['needs nothing while it is in sync', {}, undefined],
@@ -51,8 +52,13 @@ const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileJobKi
   ],
   ['is not reconnected to a disk that has failed', { ...APART, ...bad('b', 'failed') }, undefined],
   [
-    'is not reconnected to a copy whose writes were given up',
+    'is connected once after a consent, in case only one copy has changed',
     { ...APART, givenUp: { node: 'b', sinceMs: 1 } },
+    'reconnect',
+  ],
+  [
+    'is not reconnected after a consent once DRBD has refused that',
+    { ...REFUSING, givenUp: { node: 'b', sinceMs: 1 } },
     undefined,
   ],
   [
@@ -82,9 +88,25 @@ const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileJobKi
   ],
   ['is left to the start of a guest whose own copy is good', { ...DOWN, ...WAITING }, undefined],
   [
-    'is not connected for a stopped instance',
-    { ...APART, ...bad('a', 'outdated'), state: { kind: 'stopped' } },
+    'is connected for a stopped instance whose primary copy is outdated',
+    { ...STOPPED, ...bad('a', 'outdated') },
+    'reconnect',
+  ],
+  [
+    'is connected for a stopped instance that has moved',
+    { ...STOPPED, hasMovedSinceListing: true },
+    'reconnect',
+  ],
+  ['is left to the start of a guest that has moved', { ...DOWN, hasMovedSinceListing: true }, undefined],
+  [
+    'is not connected for a stopped instance whose secondary copy is outdated',
+    { ...STOPPED, ...WAITING },
     undefined,
+  ],
+  [
+    'is connected for such an instance if its disks are active',
+    { ...STOPPED, ...WAITING, isActive: true },
+    'reconnect',
   ],
 ];
 

@@ -134,6 +134,7 @@ const HEALTHY_CHECK: RejoinedNodeHealthReport = {
   node: 'b',
   daemons: { kind: 'answered', clockMs: 120, running: ['own', 'unknown'] },
   confd: true,
+  isUpgraded: true,
   primaries: new Map([
     ['own', 'b'],
     ['moved', 'c'],

@@ -172,14 +172,6 @@ describe('an instance whose other copy is old', () => {
     );
   });
 
-  it('says how to keep the writes that were given up, if the other copy has not been used', () => {
-    const givenUp = { node: 'h3.lab.test', sinceMs: 1_700_000_000_000, isUnused: true } as const;
-    assert.match(
-      adviceOf(apply('healthy', 'stopped', { mirror: 'behind', givenUp })),
-      /has them\. To keep them, .*activate-disks web1$/,
-    );
-  });
-
   it('advises activating the disks if a node that answers has no device', () => {
     assert.match(
       adviceOf(apply('healthy', 'running', { ...OLD, apart: 'no-device' })),

@@ -15,23 +15,13 @@ function noteFor(changes: Partial<ClusterToArm> = {}): string {
   return formatLongerOutages({ facts: PAIR, drbd, members: 2, fencingMethods: 1, tags: [], ...changes });
 }
 
-it('two nodes with only BMCs are told what a pulled plug costs, and what prevents it', () => {
-  assert.match(
-    noteFor(),
-    /a pulled plug.*HEALTHY node freeze until you run gnt-ha recover\. A quorum device/,
-  );
+it('two nodes with only BMCs are told what a pulled plug costs', () => {
+  assert.match(noteFor(), /a pulled plug.*HEALTHY node freeze until you run gnt-ha recover/);
 });
 
-it('a third node or a new quorum device ends the warning about the healthy node', () => {
+it('a third node ends the warning about the healthy node, and a quorum device does not', () => {
   assert.doesNotMatch(noteFor({ members: 3 }), FREEZE);
-  assert.doesNotMatch(noteFor({ facts: { ...PAIR, qdevice: { host: 'q', authorityHash: '' } } }), FREEZE);
-});
-
-it('an existing quorum device counts, unless this run removes it', () => {
-  const existing = facts({ h1: { corosyncConf: 'quorum {\n  device {\n    model: net\n  }\n}\n' }, h2: {} });
-
-  assert.doesNotMatch(noteFor({ facts: existing }), FREEZE);
-  assert.match(noteFor({ facts: { ...existing, qdevice: false } }), FREEZE);
+  assert.match(noteFor({ facts: { ...PAIR, qdevice: { host: 'q', authorityHash: '' } } }), FREEZE);
 });
 
 it('a pulled plug is not named if a second device can fence the node', () => {
