@@ -85,7 +85,7 @@ function writeControl(stage: string, version: string): void {
   writeFileSync(join(folder, 'control'), controlFile(version, kibibytes));
   writeFileSync(join(folder, 'md5sums'), sums.join(''));
   writeFileSync(join(folder, 'conffiles'), conffiles.join(''));
-  for (const script of ['postinst', 'prerm', 'postrm']) {
+  for (const script of ['preinst', 'postinst', 'prerm', 'postrm']) {
     writeFileSync(join(folder, script), readFileSync(join(import.meta.dirname, script)));
     chmodSync(join(folder, script), 0o755);
   }

@@ -49,6 +49,12 @@ mv usr/share/zsh/vendor-completions usr/share/zsh/site-functions
 # Debian wants these links absolute, and rpmlint relative.
 for link in etc/ganeti/hooks/*/*; do ln -sf "../../../..$(readlink "$link")" "$link"; done
 
+%pre
+# The argument counts the versions after the installation.
+[ "$1" -gt 1 ] || exit 0
+set -- upgrade "$(/usr/sbin/gnt-ha --version | sed -n '1s/.* //p')"
+@preinst@
+
 %post
 set -- configure
 @postinst@

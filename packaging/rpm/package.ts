@@ -19,7 +19,7 @@ export async function prepareRpm(folder: string, deb?: string): Promise<readonly
     .replaceAll('@OPENSSL@', process.versions.openssl)
     .replaceAll('@MAINTAINER@', MAINTAINER)
     .replace('@DATE@', `${weekday} ${month} ${day} ${year}`)
-    .replaceAll(/@(postinst|prerm|postrm)@/g, (_, name: string) => readScript(name));
+    .replaceAll(/@(preinst|postinst|prerm|postrm)@/g, (_, name: string) => readScript(name));
   writeFileSync(join(folder, 'ganeti-ha.spec'), spec);
   return ['sh', '-c', 'rpmbuild -bb --quiet --target x86_64 --define "_topdir $PWD" ganeti-ha.spec'];
 }

@@ -38,8 +38,15 @@ const OWN_USES = [
 
 const COMMENT = /^\s*(?:\/\/|\/\*|\*|#)/;
 
+/** The upgrade steps that the package prints for those who do not use setup. */
+const FOR_MANUAL_SETUP = [
+  'If you configured Pacemaker with pcs or crmsh',
+  '--name ganeti-ha-drbd-handler --delete',
+];
+
 function isAdvice(line: string): boolean {
-  if (COMMENT.test(line) || OWN_USES.some((use) => line.includes(use))) return false;
+  const isExcused = [...OWN_USES, ...FOR_MANUAL_SETUP].some((use) => line.includes(use));
+  if (COMMENT.test(line) || isExcused) return false;
   return SHELLS.test(line) || ADVICE.test(line);
 }
 

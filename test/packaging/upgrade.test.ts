@@ -48,6 +48,5 @@ test('the maintainer scripts stop no agent and no daemon, and delete state only 
     );
   }
   assert.match(readFileSync(join(deb, 'postrm'), 'utf8'), /"\$1" = purge[^\n]*\n\s*rm -rf/);
-  assert.equal(existsSync(join(deb, 'preinst')), false);
   assert.match(readFileSync(join(deb, 'prerm'), 'utf8'), /^set -e\n\n\[ "\$1" = remove \] \|\| exit 0$/m);
 });

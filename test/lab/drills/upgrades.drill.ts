@@ -7,7 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LAST_APPLIED_SETUP_FILE, MAINTD_PID_FILE, SETUP_YAML_FILE } from '../../../src/env/paths.ts';
+import {
+  DRBD_STATE_FILE,
+  LAST_APPLIED_SETUP_FILE,
+  MAINTD_PID_FILE,
+  SETUP_YAML_FILE,
+} from '../../../src/env/paths.ts';
 import type { FailureReport } from '../../../src/report/rules/report.ts';
 import {
   addGuests,
@@ -21,10 +26,10 @@ import { addInstances, listInstances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { builtPackage, downloadedPackage } from '../layer/build.ts';
 import { clusterAddress } from '../network.ts';
-import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
+import { listMirrors, waitForAheadRecords } from '../storage/records.ts';
 import { cutMirrors } from '../storage/storage.ts';
 import { OLD_COPY_PATTERN, waitUntilWritesAlone } from './drbd-drills.ts';
-import { bootAndReadmit, WAIT_UNTIL_IDLE, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndReadmit, bootAndWait, WAIT_UNTIL_IDLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, placeGuests, waitForStatus } from './guest-drills.ts';
 import { checkHistory, type ExpectedOutcome, markNow, readEventLogsSince } from './invariants.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
@@ -59,7 +64,7 @@ let lab: Lab;
 let witness: GuestClient | undefined;
 
 /** What the release has stored, as the release itself shows it. */
-let stored: { readonly failures: readonly object[]; readonly settings: readonly string[] };
+let stored: { readonly failures: readonly { readonly id: string }[]; readonly settings: readonly string[] };
 
 before(async () => {
   const folder = mkdtempSync(join(tmpdir(), 'upgrades-'));
@@ -71,7 +76,7 @@ before(async () => {
     for (const name of DEBIANS) debs.set(name, await downloadedPackage(name));
 
     const deb = await prepareReleasedPackage();
-    lab = await openCluster({ hosts: 3, snippet: 'setup', realGuests: true, blockStorage: true, deb });
+    lab = await openCluster({ hosts: 4, snippet: 'setup', realGuests: true, blockStorage: true, deb });
     for (const host of lab.hosts) {
       for (const [name, file] of debs) copyFileSync(file, join(lab.paths.shared, host, `${name}.deb`));
     }
@@ -183,7 +188,10 @@ async function readStoredData(): Promise<typeof stored> {
 
 async function assertStoredDataAreKept(): Promise<void> {
   const { failures, settings } = await readStoredData();
-  assert.deepEqual(failures, stored.failures);
+  assert.deepEqual(
+    failures.filter(({ id }) => stored.failures.some((old) => old.id === id)),
+    stored.failures,
+  );
 
   const lost = stored.settings.filter((setting) => !settings.includes(setting));
   assert.deepEqual(lost, [], 'the configuration file and the tags');
@@ -205,19 +213,31 @@ async function waitForOutdatedCopy(host: string): Promise<void> {
   await waitForStatus(lab, /GNH435 .*\bdb\b/);
 }
 
+const INSTALL = 'apt-get -qy install --reinstall /lab/current.deb';
+
 /** Upgrades one host from the release, and lets each agent run in the mixed cluster. */
 async function upgradeFromRelease(host: string): Promise<void> {
-  await installOn(host, 'current');
+  assert.match(await run(host, INSTALL), /^Setting up/m);
   const binary = 'usr/lib/ganeti-ha/ganeti-ha';
   await run(host, `dpkg-deb --fsys-tarfile /lab/current.deb | tar -xO ./${binary} | cmp - /${binary}`);
 
   await sleep(MONITOR_ROUND_MS);
   await waitUntilSucceeds(lab, 'h1', `test -s ${MAINTD_PID_FILE}`);
-  await waitForOutdatedCopy(host);
+}
+
+/** Checks that db stays down, although a failover is asked for, and that a failover would have lost records. */
+async function assertOldCopyIsRefused(client: GuestClient): Promise<void> {
+  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY_PATTERN}`));
+  assert.match(await onMaster('gnt-ha repair db 2>&1; gnt-ha why db || true'), /--accept-old-copy/);
+  assert.equal((await listInstances(lab)).get('db')?.host, 'h3');
+  assert.deepEqual(await qemuStates(lab, 'db'), {});
+
+  const { lost = 0 } = client.verdictOnCopy('h2', 'db').guests.get('db') ?? {};
+  assert.ok(lost > 0, 'a failover would have lost records');
 }
 
 step(
-  `${RELEASED_VERSION} stores settings, a failure, a stopped instance, an outdated copy and a pause`,
+  `${RELEASED_VERSION} stores settings, a failure, a stopped instance and an outdated copy`,
   async (client) => {
     const versions = await runOnAll(`dpkg-query --show --showformat='\${Version}' ganeti-ha`);
     assert.deepEqual(new Set(versions), new Set([RELEASED_VERSION]));
@@ -226,54 +246,102 @@ step(
     await onMaster(`gnt-ha setup --yes ${SETTINGS.map((setting) => `--set ${setting}`).join(' ')}`);
     assert.ok(!(await listClusterTags()).includes(STAY_TAG));
 
-    await addGuests(lab, [{ name: 'shop', host: 'h2' }]);
-    await lab.kill('h2');
-    await waitUntilFailureIsOver('h2');
-    await bootAndReadmit(lab, 'h2');
-
+    await addGuests(lab, [{ name: 'shop', host: 'h4' }]);
     await addInstances(lab, [{ name: 'idle', template: 'drbd', host: 'h1', secondary: 'h2', up: false }]);
     await addGuests(lab, [{ name: 'db', host: 'h3', secondary: 'h2' }]);
-    await Promise.all([client.waitUntilHeard('shop'), waitForStoppedInstance(), waitForGuards(lab)]);
+    await Promise.all([client.waitUntilHeard('shop'), waitForStoppedInstance()]);
+    await waitUntilSucceeds(lab, 'h1', 'test $(cibadmin --query | grep -c \'value="guarded"\') = 4');
 
     await cutMirrors(lab, 'h3');
     await waitUntilWritesAlone({ lab, client, primary: 'h3' });
     await waitForOutdatedCopy('h1');
 
-    await onMaster('gnt-ha pause --for 1h --reason upgrade');
+    // h4 is off during the next steps, with the handler and the guard of the release.
+    await lab.kill('h4');
+    await waitUntilFailureIsOver('h4');
+
     stored = await readStoredData();
-    return { fenced: ['h2'], offlined: ['h2'] };
+    return { fenced: ['h4'], offlined: ['h4'] };
   },
 );
 
-unnoticedStep('the first upgraded node ends the pause of the release', async () => {
+unnoticedStep('the package leaves the release working on an armed node, and prints the steps', async () => {
+  assert.match(await run('h2', `! ${INSTALL} 2>&1`), /was not upgraded.*--mode observe.*--mode armed/s);
+  assert.match(await run('h2', 'dpkg --audit; gnt-ha --version'), RegExp(`^ganeti-ha ${RELEASED_VERSION}\n`));
+});
+
+unnoticedStep('the cluster is disarmed and paused, and the first upgraded node ends that pause', async () => {
+  assert.match(await runSetupAgain('--mode observe'), /^Done/m);
+  await onMaster('gnt-ha pause --for 1h --reason upgrade');
+
   await upgradeFromRelease('h2');
   assert.match(await run('h2', 'gnt-ha resume --yes'), /pause .*upgrade/);
+  await waitForOutdatedCopy('h2');
 });
 
-unnoticedStep('the other nodes are upgraded without a pause, and the stored data still read', async () => {
-  await upgradeFromRelease('h3');
+step('the primary node dies between two steps, and nothing is lost', async (client) => {
   await replaceDaemon(() => upgradeFromRelease('h1'));
-  await assertStoredDataAreKept();
+  await client.waitUntilHeard('db');
+  await lab.kill('h3');
+
+  // Two of four nodes have no quorum, so the node that was off returns with the old version.
+  await lab.boot('h4');
+
+  // The BMC of a crashed host still says "on", so the administrator switches it off first.
+  await run('h1', '/usr/local/sbin/lab-bmc off h3');
+  await waitUntilSucceeds(lab, 'h1', 'gnt-ha recover --ignore-limit h3 && gnt-ha recover --dry-run h3');
+  assert.match(await run('h1', '! gnt-ha recover --yes h3 2>&1'), /db\S* needs your decision/);
+  await assertOldCopyIsRefused(client);
+  return { offlined: ['h3'], fenced: ['h3'], offlineNow: ['h4'] };
 });
 
-unnoticedStep('check reports that a value of setup.yaml is not in force, until setup has run', async () => {
-  const { results } = await runHaCheck(lab);
-  const versions = results.find(({ id }) => id === 'versions');
-  assert.equal(versions?.status, 'ok', versions?.text);
+step('neither readmit nor setup accepts a node with the old version', async (client) => {
+  await bootAndWait(lab, 'h3');
+  assert.match(await onMaster('! gnt-ha readmit h3 2>&1'), /version of ganeti-ha on h3\S* is older/);
 
-  const tags = results.find(({ id }) => id === 'tags');
-  assert.equal(tags?.status, 'warning', tags?.text);
-  assert.match(tags.text, /configuration file/);
-  assert.match(tags.text, /nodes\.on-shutdown/);
-
-  assert.match(await runSetupAgain(), /^Done/m);
-  assert.ok((await listClusterTags()).includes(STAY_TAG));
-  await waitForCheckStatus(lab, 'tags', 'ok');
-  assert.match(await runSetupAgain(), ALREADY_SET_UP_PATTERN);
-
-  await assertStoredDataAreKept();
+  await upgradeFromRelease('h3');
+  await onMaster('gnt-ha readmit h3 && gnt-instance startup db');
+  await client.waitUntilHeard('db', { on: 'h3' });
+  await cutMirrors(lab, 'h3');
   await waitForOutdatedCopy('h1');
+
+  assert.match(await runSetupAgain('--mode armed'), /version of ganeti-ha on h4\S* is older or unknown/);
+  assert.match(await onMaster('! gnt-ha readmit h4 2>&1'), /version of ganeti-ha on h4\S* is older/);
+
+  await upgradeFromRelease('h4');
+  await onMaster('gnt-ha readmit h4');
+  return { offlineNow: ['h3', 'h4'] };
 });
+
+unnoticedStep(
+  'setup arms the cluster, and only the outdated copy is left of the old DRBD records',
+  async () => {
+    const { results } = await runHaCheck(lab);
+    const tags = results.find(({ id }) => id === 'tags');
+    assert.equal(tags?.status, 'warning', tags?.text);
+    assert.match(tags.text, /configuration file/);
+    assert.match(tags.text, /nodes\.on-shutdown/);
+
+    assert.match(await runSetupAgain('--mode armed'), /^Done/m);
+    assert.ok((await listClusterTags()).includes(STAY_TAG));
+    await waitForCheckStatus(lab, 'tags', 'ok');
+    await waitForCheckStatus(lab, 'versions', 'ok');
+    assert.match(await runSetupAgain(), ALREADY_SET_UP_PATTERN);
+
+    await assertStoredDataAreKept();
+    await waitForOutdatedCopy('h1');
+    assert.doesNotMatch(await onMaster('cibadmin --query'), /ganeti-ha-drbd-(guard|stopped|copy|exempt)/);
+    assert.doesNotMatch((await runOnAll(`cat ${DRBD_STATE_FILE} || true`)).join(), /duty|sealed/);
+
+    await onMaster('gnt-instance activate-disks idle');
+    await lab.waitFor(
+      'idle in the list',
+      async () => (await listMirrors(lab)).includes('current h1 h2'),
+      90_000,
+    );
+    await onMaster('gnt-instance deactivate-disks idle');
+  },
+);
 
 unnoticedStep('the stored data now have a format, and the status server has its own user', async () => {
   assert.match(await onMaster('crm_attribute --name ganeti-ha-format --query --quiet'), /^\d+\n$/);
@@ -295,14 +363,8 @@ step(
     await waitUntilFailureIsOver('h3');
     await waitUntilSucceeds(lab, 'h1', 'test -s /lab/events');
 
-    await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY_PATTERN}`));
-    assert.match(await onMaster('gnt-ha why db || true'), /--accept-old-copy/);
+    await assertOldCopyIsRefused(client);
     assert.match(await onMaster('! gnt-instance failover --force db 2>&1'), RegExp(OLD_COPY_PATTERN));
-    assert.equal((await listInstances(lab)).get('db')?.host, 'h3');
-    assert.deepEqual(await qemuStates(lab, 'db'), {});
-
-    const { lost = 0 } = client.verdictOnCopy('h2', 'db').guests.get('db') ?? {};
-    assert.ok(lost > 0, 'a failover would have lost records');
 
     // Without `on-return: offline`, h3 would be switched on for db within about 20 seconds.
     await sleep(MONITOR_ROUND_MS);
