@@ -433,7 +433,7 @@ unnoticedStep(
     await runOnAll('apt-get -qy remove ganeti-ha && apt-get -qy purge ganeti-ha');
     const left = `systemctl list-units --all --plain --no-legend 'ganeti-*'; systemctl cat corosync ganeti | grep ganeti-ha
     pgrep -af '[/]usr/lib/ganeti-ha'; ls -d /etc/ganeti-h? /{run,var/lib}/ganeti-h? 2>/dev/null; true`;
-    assert.deepEqual(await runOnAll(left), ['', '', '']);
+    assert.deepEqual(await runOnAll(left), ['', '', '', '']);
     await run(master, 'gnt-cluster redist-conf');
     return { isUndone: true };
   },
