@@ -58,10 +58,11 @@ export async function acceptOldCopy(
  * Scenario: `recreated-disks-start-on-their-new-nodes`.
  */
 export async function listRecreatedCopies(env: Env, instance: string, primary: string): Promise<Attempt> {
-  const node = readInstancePlacementConfig(env).value?.nodes.get(primary);
   const writeQuorum = await checkQuorumForCibWrite(env);
-  const list = await queryCopyList(env, writeQuorum.value);
   if (writeQuorum.kind === 'failed') return writeQuorum;
+
+  const node = readInstancePlacementConfig(env).value?.nodes.get(primary);
+  const list = await queryCopyList(env, writeQuorum.value);
   if (node === undefined || list === undefined) {
     return failure('the configuration or the list cannot be read');
   }

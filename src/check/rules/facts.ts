@@ -100,10 +100,7 @@ export interface MasterOnlyFacts {
   readonly filter: ValueOrUnknown<RecoveryBlockingJobFilter | undefined>;
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
-  /**
-   * The `ahead` entries in the CIB, which say which DRBD copies have writes that their peers lack.
-   * Undefined if Pacemaker does not answer.
-   */
+  /** The list of DRBD copies, or undefined if Pacemaker does not answer. */
   readonly drbdList: CopyList | undefined;
 }
 

@@ -8,7 +8,7 @@ import {
   findUnusableDrbdCopy,
   isUsableIfDataLossAccepted,
 } from '../../instances/rules/mirror.ts';
-import { advise, formatWithRemedy, type Remedy } from '../../problems/remedy.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import type { RepairInstance, RepairNode } from '../facts.ts';
 
 /** The copy on which an instance would start, and the node whose writes that gives up. */
@@ -27,10 +27,13 @@ export function planConsent(
 ): Result<Consent | undefined> {
   if (secondary === undefined) return { kind: 'ok', value: undefined };
 
-  const refuse = (
-    because: string,
-    remedy: Remedy = advise('See', shell`gnt-ha why ${name}`),
-  ): Result<never> => failure(formatWithRemedy(`No copy of ${name} was accepted: ${because}`, remedy));
+  const refuse = (because: string): Result<never> =>
+    failure(
+      formatWithRemedy(
+        `No copy of ${name} was accepted: ${because}`,
+        advise('See', shell`gnt-ha why ${name}`),
+      ),
+    );
 
   // Scenario: `a-consent-before-the-fencing-must-be-repeated`.
   if (observed.state.kind === 'unknown') return refuse(observed.state.because);

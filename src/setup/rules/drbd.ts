@@ -20,7 +20,7 @@ export interface DrbdHandlerSetupFacts {
 /** The disk option that makes DRBD call the fence-peer handler. */
 export const FENCING_POLICY_OPTION = `--fencing=${FENCING_POLICY}`;
 
-const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha ganeti-drbd';
+export const DRBD_PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha ganeti-drbd';
 
 const PROPERTY_ARGS = [
   '--type',
@@ -58,7 +58,7 @@ export function planEnableFencePeerHandler(
   if (!isInstalled) {
     steps.push(
       { text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--update', siteHelper] },
-      ...planCommandOnNodes(text, listOnlineNodes(facts), `${PROGRAM} sync`),
+      ...planCommandOnNodes(text, listOnlineNodes(facts), `${DRBD_PROGRAM} sync`),
       setHelper(text, DRBD_HELPER_PATH),
     );
   }
@@ -95,7 +95,7 @@ export function planDisableFencePeerHandler(
     .map(({ group, options }) => setOptions(text, group, removePolicy(options)));
 
   if (hasProperty) steps.push({ text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--delete'] });
-  steps.push(...planCommandOnNodes(text, listOnlineNodes(facts), `${PROGRAM} off`));
+  steps.push(...planCommandOnNodes(text, listOnlineNodes(facts), `${DRBD_PROGRAM} off`));
   if (isOurs) steps.push(setHelper(text, siteHelper));
 
   return steps;

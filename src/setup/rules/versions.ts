@@ -4,6 +4,7 @@ import { formatTruncatedList } from '../../env/format.ts';
 import { hasCurrentFormat, listConfiguredAgents } from '../../pacemaker/cib.ts';
 import { readClusterProperties } from '../../pacemaker/cluster-properties.ts';
 import type { XmlElement } from '../../pacemaker/xml.ts';
+import { DRBD_PROGRAM } from './drbd.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 
 /**
@@ -29,5 +30,5 @@ export function planPropertyUpgrade(
 ): readonly SetupStep[] {
   const isDue = listConfiguredAgents(present).length > 0 && !hasCurrentFormat(readClusterProperties(present));
   const text = 'convert the records of the previous version';
-  return isDue ? [{ text, nodes: [self], command: '/usr/lib/ganeti-ha/ganeti-ha ganeti-drbd upgrade' }] : [];
+  return isDue ? [{ text, nodes: [self], command: `${DRBD_PROGRAM} upgrade` }] : [];
 }

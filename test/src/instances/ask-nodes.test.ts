@@ -233,5 +233,8 @@ it('the unrecorded writes of version 0.2.0 on an idle copy still make the copy o
 
   const { instances } = await cluster.observe();
   assert.deepEqual(cluster.listCalls(/inspect-copies/), ['h3 inspect-copies']);
-  assert.deepEqual(instances.get('web')?.badCopies?.at(-1), { node: 'h2', kind: 'outdated', sinceMs: 6 });
+  assert.deepEqual(instances.get('web')?.badCopies, [
+    { node: 'h3', kind: 'doubtful', sinceMs: undefined },
+    { node: 'h2', kind: 'outdated', sinceMs: 6 },
+  ]);
 });
