@@ -32,7 +32,9 @@ export async function acceptOldCopy(
 
   const { env } = access;
   const disks = listDrbdDisks(target, instance);
-  if (list !== undefined && isGanetiManagedByPacemaker(env)) {
+  if (isGanetiManagedByPacemaker(env)) {
+    if (list === undefined) return failure('the list of DRBD copies cannot be read');
+
     const writeQuorum = await checkQuorumForCibWrite(env);
     if (writeQuorum.kind === 'failed') return writeQuorum;
 
