@@ -191,7 +191,8 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
   }
 
   // One of two nodes may write alone only once it has fenced the other, even with a quorum device.
-  const canFreeze = facts.corosyncNodes.length === 2 && facts.master?.drbd?.isEnabled === true;
+  const isPair = facts.corosyncNodes.length === 2;
+  const canFreeze = isPair && facts.master?.drbd?.isEnabled === true;
   const freeze = canFreeze
     ? '. The DRBD guests of the other node also freeze until you run gnt-ha recover'
     : '';
@@ -200,7 +201,10 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
     facts,
     'bmc-only',
     `only a BMC can fence ${formatTruncatedList(nodes)}. If a node loses power, so does its BMC, and its instances stay down${freeze}`,
-    advise('Add a second device to fencing.devices, or run', 'gnt-ha setup --set fencing.watchdog=true'),
+    advise(
+      `Add a second device to fencing.devices, or ${isPair ? 'with a quorum device ' : ''}run`,
+      'gnt-ha setup --set fencing.watchdog=true',
+    ),
   );
 }
 

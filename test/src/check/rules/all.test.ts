@@ -730,6 +730,27 @@ function protectionWith(changes: Changes): string | undefined {
   return verdictOf({ ...HEALTHY, ...changes }).protections[0]?.[1];
 }
 
+it('two nodes with only BMCs are warned of frozen DRBD guests, and told what a watchdog needs', () => {
+  const drbd = { isEnabled: true, helper: undefined, diskOptions: [] };
+  const describeFor = (names: readonly string[]): string => {
+    const corosyncNodes = names.map((name, id) => ({ name, id, addresses: [], items: [] }));
+    const { results } = evaluateChecks({
+      ...HEALTHY,
+      ...BMC_NOT_ACCEPTED,
+      ...master({ drbd }),
+      corosyncNodes,
+    });
+    const { text, remedy } = results.find(({ id }) => id === 'fencing-power') ?? assert.fail('no finding');
+    return `${text} ${formatRemedy(remedy)}`;
+  };
+
+  assert.match(
+    describeFor(['a', 'b']),
+    /DRBD guests of the other node also freeze.*with a quorum device run/,
+  );
+  assert.doesNotMatch(describeFor(['a', 'b', 'c']), /freeze|quorum device/);
+});
+
 it('an agent that is only slow is not reported as a broken installation', () => {
   const { results } = evaluateChecks({ ...HEALTHY, ...SLOW_AGENT });
   const { text, remedy } = results.find(({ id }) => id === 'timeouts') ?? assert.fail('no finding');
