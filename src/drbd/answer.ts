@@ -42,7 +42,16 @@ export async function answerDevices(env: Env, snapshot: DrbdSnapshot): Promise<A
   const eligible = waiting.filter(
     (device) => decideFencePeerVerdict(snapshot, device, undefined).kind === 'allow',
   );
-  const yielding = await listYieldingDevices(env, eligible, calls);
+  const delays = await Promise.all(
+    eligible.map((device) =>
+      mustDelayFencePeerForMigration(
+        env,
+        device,
+        calls.find(({ minor }) => minor === device.minor),
+      ),
+    ),
+  );
+  const yielding = eligible.filter((_, index) => delays[index]);
   const claiming = eligible.filter((device) => !yielding.includes(device));
 
   // The commit reads the list back, which reveals any entry that a peer has stored meanwhile.
@@ -88,20 +97,6 @@ function listWaitingDevices(env: Env, { devices, list }: DrbdSnapshot): readonly
   return devices.filter(
     (device) => isAwaitingFencePeerVerdict(device) && (device.hasPendingCall || mayResume),
   );
-}
-
-async function listYieldingDevices(
-  env: Env,
-  devices: readonly LocalDevice[],
-  calls: readonly FencePeerCall[],
-): Promise<readonly LocalDevice[]> {
-  const findCall = ({ minor }: LocalDevice): FencePeerCall | undefined =>
-    calls.find((call) => call.minor === minor);
-
-  const yields = await Promise.all(
-    devices.map((device) => mustDelayFencePeerForMigration(env, device, findCall(device))),
-  );
-  return devices.filter((_, index) => yields[index]);
 }
 
 /**
@@ -171,7 +166,6 @@ function refuseCallsExcept(
   devices: readonly { minor: number }[],
 ): void {
   for (const call of calls) {
-    const isExcepted = devices.some(({ minor }) => minor === call.minor);
-    if (!isExcepted) answerFencePeerCall(env, call, 'refuse');
+    if (!devices.some(({ minor }) => minor === call.minor)) answerFencePeerCall(env, call, 'refuse');
   }
 }

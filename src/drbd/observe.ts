@@ -5,8 +5,9 @@ import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryGanetiHaProperties } from '../pacemaker/cib.ts';
-import { listActivePauses, parsePause } from '../permissions/rules/overrides.ts';
+import { listActivePauses } from '../permissions/rules/overrides.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
+import { parseOverridesFromProperties } from '../permissions/stored-overrides.ts';
 import { type ConfiguredDrbdDevice, readDevicesFromProcDrbd, readSettingsFromFiles } from './devices.ts';
 import { type FencePeerCall, listFencePeerCalls } from './fence-peer-calls.ts';
 import { readMemory, toFreeFile } from './memory.ts';
@@ -59,6 +60,7 @@ export async function observeDrbd(
   const hasCib = cib.kind === 'ok';
   const nowMs = env.clock.now();
   const list = hasCib ? toCopyList(cib.value, quorum.value) : EMPTY_LIST;
+  const pauses = parseOverridesFromProperties(cib.value ?? {}).value?.pauses ?? [];
   const isDisarmed = hasCib && list.mode === 'unenforced';
   const facts = { me: ownName.value, nowMs, devices, list, isDisarmed, memory: readMemory(env) };
 
@@ -70,7 +72,7 @@ export async function observeDrbd(
       calls,
       writeQuorum: hasCib ? quorum : PACEMAKER_IS_SILENT,
       isPaused:
-        (hasCib && hasActivePause(cib.value, nowMs)) || isForbiddenByObserveMode(clusterTags, 'control-drbd'),
+        listActivePauses(pauses, nowMs).length > 0 || isForbiddenByObserveMode(clusterTags, 'control-drbd'),
       nodeList,
     },
   };
@@ -101,11 +103,4 @@ function listDevicesWithDisk(
     });
   }
   return devices;
-}
-
-function hasActivePause(properties: Readonly<Record<string, string>>, nowMs: number): boolean {
-  const pauses = Object.entries(properties)
-    .map(([name, value]) => parsePause(name, value))
-    .filter((pause) => pause !== undefined);
-  return listActivePauses(pauses, nowMs).length > 0;
 }

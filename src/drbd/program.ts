@@ -16,7 +16,10 @@ export async function runGanetiDrbdSubcommand(env: Env, task: string): Promise<A
     case 'off':
       return await switchFencePeerHandlerOff(env);
     case 'pacemaker-stops':
-      return await prepareStop(env);
+      // The node can commit nothing without Pacemaker, so it lists the copies of its running guests as `free`.
+      // Scenario: `guests-write-on-while-pacemaker-is-stopped`.
+      env.files.write(PACEMAKER_STOPPING_FILE, '');
+      return await syncDrbd(env);
     case 'upgrade':
       return await (await import('../cluster/upgrade.ts')).upgradeProperties(env);
     default:
@@ -48,14 +51,4 @@ async function answerCalls(env: Env): Promise<Attempt> {
 
     await env.clock.sleep(FENCE_PEER_RETRY_MS);
   }
-}
-
-/**
- * Lists the copies of this node's running guests as `free` before a planned stop of Pacemaker, without which the
- * node can commit nothing.
- * Scenario: `guests-write-on-while-pacemaker-is-stopped`.
- */
-function prepareStop(env: Env): Promise<Attempt> {
-  env.files.write(PACEMAKER_STOPPING_FILE, '');
-  return syncDrbd(env);
 }

@@ -20,9 +20,8 @@ export async function refreshListOnNodes(env: Env): Promise<readonly string[]> {
   const writeQuorum = await checkQuorumForCibWrite(env);
   if (writeQuorum.kind === 'failed') return primaries;
 
-  const { nodes } = writeQuorum.value;
   const online = primaries.filter((node) => {
-    const found = findPacemakerNode(nodes, ssconf.nodeList, node);
+    const found = findPacemakerNode(writeQuorum.value.nodes, ssconf.nodeList, node);
     return found?.online === true && !found.unclean;
   });
   const answers = await Promise.all(

@@ -3,8 +3,7 @@
 
 import { type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { readFileOrEmpty } from '../env/process.ts';
-import { CIB_FILE, hasCurrentFormat, queryGanetiHaProperties } from '../pacemaker/cib.ts';
+import { hasCurrentFormat, queryGanetiHaProperties, readPropertiesFromDisk } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryCorosyncMembers, queryQuorum, readRingSequence } from '../pacemaker/membership.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../permissions/records.ts';
@@ -40,7 +39,7 @@ export function toCopyList(
 
 /** Returns a text that changes whenever the list in the CIB on disk changes. */
 export function readListFingerprint(env: Env): string {
-  return (readFileOrEmpty(env, CIB_FILE).match(/<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g) ?? []).join();
+  return readPropertiesFromDisk(env, 'ganeti-ha-drbd-').join();
 }
 
 /** A failure to change the CIB, with its remedy if the cause is known. */
@@ -118,4 +117,10 @@ export async function commitListChange(
   // the highest `admin_epoch` wins, however many changes a minority has made.
   const raised = await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
   return raised.kind === 'failed' ? raised : { kind: 'ok', value: after };
+}
+
+/** Commits a change of the list, unless this partition has no write quorum. */
+export async function changeList(env: Env, list: CopyList, change: ListChange): Promise<Result<CopyList>> {
+  const writeQuorum = await checkQuorumForCibWrite(env);
+  return writeQuorum.kind === 'failed' ? writeQuorum : await commitListChange(env, list, change);
 }

@@ -21,8 +21,10 @@ const LOCK_WAIT_MS = 15_000;
 
 /** Runs `work` under a lock. A process that needs both locks takes that of the policy first. */
 async function runLocked<T>(env: Env, file: string, work: () => Promise<T>): Promise<T | Failure> {
-  const result = await withLock(env, file, LOCK_WAIT_MS, work);
-  return result ?? failure('another process still works on the DRBD devices');
+  return (
+    (await withLock(env, file, LOCK_WAIT_MS, work)) ??
+    failure('another process still works on the DRBD devices')
+  );
 }
 
 /** Answers the pending fence-peer calls and does nothing else, because guests are waiting. */
@@ -66,26 +68,19 @@ async function syncOnce(env: Env, removed: readonly string[]): Promise<Attempt> 
   return switched.kind === 'failed' ? switched : answered;
 }
 
-/** A round that has brought the list up to date. */
-interface CompletedRound {
-  readonly siteHelper: string | undefined;
-  readonly answered: Attempt;
-}
-
 async function runRound(
   env: Env,
   configured: readonly ConfiguredDrbdDevice[],
   removed: readonly string[],
-): Promise<Result<CompletedRound>> {
+): Promise<Result<{ siteHelper: string | undefined; answered: Attempt }>> {
   const observed = await observeDrbd(env, configured);
   if (observed.kind === 'failed') return holdDevices(env, observed.message);
-  const snapshot = observed.value;
-  const { list, writeQuorum } = snapshot;
+  const { list, writeQuorum } = observed.value;
 
-  const answered = await answerDevices(env, snapshot);
+  const answered = await answerDevices(env, observed.value);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
-  const listed = await listMirrorsInSync(env, snapshot, writeQuorum.value, removed);
+  const listed = await listMirrorsInSync(env, observed.value, writeQuorum.value, removed);
   return listed.kind === 'failed' ? listed : { kind: 'ok', value: { siteHelper: list.siteHelper, answered } };
 }
 

@@ -14,19 +14,17 @@ const OBSOLETE_PROPERTY = /^ganeti-ha-drbd-(exempt$|guard-|stopped-|copy-)/;
  */
 export function migrateDrbdProperties(older: unknown): object {
   const properties = Object.entries<string>(Object(older)).filter(([name]) => !OBSOLETE_PROPERTY.test(name));
-  const mapTimesByVolume = (word: string): ReadonlyMap<string | undefined, string | undefined> => {
-    const records = properties.map(([, value]) => value.split(' ')).filter(([first]) => first === word);
-    return new Map(records.map(([, since, volume]) => [volume, since]));
-  };
-  const ahead = mapTimesByVolume('ahead');
-  const givenUp = mapTimesByVolume('given-up');
+  const records = properties.map(([, value]) => value.split(' '));
 
   const migrated = properties.flatMap(([name, value]) => {
     const [word, since, volume, node] = value.split(' ');
-    if (!name.startsWith('ganeti-ha-drbd-ahead-') || !givenUp.has(volume)) return [[name, value]];
-    if (word === 'ahead') return [[name, `ahead ${givenUp.get(volume)} ${volume} ${node} accepted`]];
+    const [ahead, givenUp] = ['ahead', 'given-up'].map((kind) =>
+      records.find((record) => record[0] === kind && record[2] === volume),
+    );
+    if (!name.startsWith('ganeti-ha-drbd-ahead-') || givenUp === undefined) return [[name, value]];
+    if (word === 'ahead') return [[name, `ahead ${givenUp[1]} ${volume} ${node} accepted`]];
 
-    return ahead.has(volume) ? [] : [[name, `ahead ${since} ${volume} ${node}`]];
+    return ahead !== undefined ? [] : [[name, `ahead ${since} ${volume} ${node}`]];
   });
   return Object.fromEntries(migrated);
 }

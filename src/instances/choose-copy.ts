@@ -2,7 +2,7 @@
 
 import { findEntries, isMirrorReplaced } from '../drbd/rules/list.ts';
 import { planSoleCopies } from '../drbd/rules/properties.ts';
-import { checkQuorumForCibWrite, commitListChange, queryCopyList } from '../drbd/store.ts';
+import { changeList, checkQuorumForCibWrite, commitListChange, queryCopyList } from '../drbd/store.ts';
 import { type Attempt, DONE, discardResultValue, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
@@ -35,11 +35,8 @@ export async function acceptOldCopy(
   if (isGanetiManagedByPacemaker(env)) {
     if (list === undefined) return failure('the list of DRBD copies cannot be read');
 
-    const writeQuorum = await checkQuorumForCibWrite(env);
-    if (writeQuorum.kind === 'failed') return writeQuorum;
-
     const chosen = disks.map(({ volume }) => ({ volume, node, sinceMs, isAccepted: true }));
-    const committed = await commitListChange(env, list, planSoleCopies(list, chosen));
+    const committed = await changeList(env, list, planSoleCopies(list, chosen));
     if (committed.kind === 'failed') return committed;
   }
 
@@ -65,9 +62,7 @@ export async function listRecreatedCopies(env: Env, instance: string, primary: s
 
   const node = readInstancePlacementConfig(env).value?.nodes.get(primary);
   const list = await queryCopyList(env, writeQuorum.value);
-  if (node === undefined || list === undefined) {
-    return failure('the configuration or the list cannot be read');
-  }
+  if (node === undefined || list === undefined) return failure('config.data or the list cannot be read');
 
   const chosen = listDrbdDisks(node, instance)
     .filter(({ volume, peer = '' }) => isMirrorReplaced(list, volume, [primary, peer]))

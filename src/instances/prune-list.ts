@@ -1,9 +1,8 @@
 // Removes the disks that Ganeti's configuration no longer has from the list of DRBD copies.
 
-import type { CopyList } from '../drbd/rules/list.ts';
 import { isRecordKept } from '../drbd/rules/listing.ts';
 import { listMirrorRecords, planMirrorRecords, toAheadPropertyName } from '../drbd/rules/properties.ts';
-import { CIB_TIMEOUT_MS, checkQuorumForCibWrite, commitListChange } from '../drbd/store.ts';
+import { CIB_TIMEOUT_MS, changeList } from '../drbd/store.ts';
 import type { Env } from '../env/env.ts';
 import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
@@ -42,27 +41,12 @@ export async function pruneList(env: Env, { access, answers, list }: InstancesSn
   for (const owner of new Set(owners)) {
     const node = config.nodes.get(owner);
     if (node === undefined || node.offline) {
-      await pruneRecordsOfOfflineNode(env, list, owner, removed);
+      // The node could return with its old configuration, and use its copy of a disk that has been converted.
+      // Drill: `lone-boot`.
+      const kept = listMirrorRecords(list, owner).filter((record) => isRecordKept(list, removed, record));
+      await changeList(env, list, planMirrorRecords(owner, kept));
     } else if (answers.get(owner)?.kind !== 'no-reply') {
       await askGuestsHook({ env, address: node.primaryIp }, { kind: 'update-list', removed });
     }
   }
-}
-
-/**
- * Keeps an offline node from using its copy of a disk that has since been converted to another template, should
- * that node return with its old configuration.
- * Drill: `lone-boot`.
- */
-async function pruneRecordsOfOfflineNode(
-  env: Env,
-  list: CopyList,
-  node: string,
-  removed: readonly string[],
-): Promise<void> {
-  const writeQuorum = await checkQuorumForCibWrite(env);
-  if (writeQuorum.kind === 'failed') return;
-
-  const kept = listMirrorRecords(list, node).filter((record) => isRecordKept(list, removed, record));
-  await commitListChange(env, list, planMirrorRecords(node, kept));
 }

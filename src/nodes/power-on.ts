@@ -36,7 +36,7 @@ import {
   PROVISIONAL_RECORD,
 } from '../pacemaker/return-records.ts';
 import { restorePower } from '../permissions/power.ts';
-import { deleteProperty, setProperty } from '../permissions/records.ts';
+import { deleteProperties, setProperty } from '../permissions/records.ts';
 import { isAllowed, isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { PROPERTY_WRITE_TIMEOUT_MS } from '../permissions/stored-overrides.ts';
 import { openEventLog } from '../state/event-log.ts';
@@ -146,7 +146,7 @@ async function updateProvisionalRecords(
     if (mayBeOff && isProvisionalRecord(record)) continue;
 
     const property = formatOfflineCausePropertyName(record.node);
-    warnIfFailed(env, await deleteProperty(env, property, PROPERTY_WRITE_TIMEOUT_MS));
+    warnIfFailed(env, await deleteProperties(env, [property], PROPERTY_WRITE_TIMEOUT_MS));
   }
 
   // The record waits for a stable membership, so that a shutdown of the whole cluster leaves none.

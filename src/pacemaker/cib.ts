@@ -3,6 +3,7 @@
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { getCurrentFormat, migrateStored } from '../env/formats.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { parseDuration } from '../env/typed-times.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
@@ -18,6 +19,17 @@ export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
 export function isGanetiManagedByPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);
   return read.kind === 'ok' ? read.value.includes('type="ganeti-') : read.kind !== 'missing';
+}
+
+/**
+ * Returns our cluster properties whose names begin with `prefix`, as pairs of the rest of the name and the value.
+ * The CIB on disk is searched as text, because parsing XML is too slow for a resource agent's monitor action.
+ */
+export function readPropertiesFromDisk(env: Env, prefix: string): readonly (readonly [string, string])[] {
+  const pairs = readFileOrEmpty(env, CIB_FILE).matchAll(
+    new RegExp(` name="${prefix}(.*?)" value="(.*?)"`, 'g'),
+  );
+  return [...pairs].map(([, name = '', value = '']) => [name, value]);
 }
 
 /**

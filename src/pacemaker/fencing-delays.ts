@@ -3,8 +3,7 @@
 // failures.
 
 import type { Env } from '../env/env.ts';
-import { readFileOrEmpty } from '../env/process.ts';
-import { CIB_FILE } from './cib.ts';
+import { readPropertiesFromDisk } from './cib.ts';
 
 /** The reasons why ganeti-ha delays a fencing. Each text follows the words "held back" in a message. */
 export const FENCING_DELAY_REASON_TEXTS = {
@@ -110,15 +109,11 @@ export function isHeldForBoot(hold: FencingDelayRecord | undefined, nowMs: numbe
   return hold?.reason === 'boot' && isFencingDelayActive(hold, nowMs);
 }
 
-/**
- * Returns the records of fencing delays in the CIB on disk, by Pacemaker node name. The file is searched as
- * text, because parsing XML is too slow for a resource agent's monitor action.
- */
+/** Returns the records of fencing delays in the CIB on disk, by Pacemaker node name. */
 export function readFencingDelayRecords(env: Env): ReadonlyMap<string, FencingDelayRecord | undefined> {
-  const pairs = readFileOrEmpty(env, CIB_FILE).matchAll(
-    new RegExp(` name="${PREFIX}(.*?)" value="(.*?)"`, 'g'),
+  return new Map(
+    readPropertiesFromDisk(env, PREFIX).map(([node, value]) => [node, parseFencingDelayRecord(value)]),
   );
-  return new Map([...pairs].map(([, node = '', value]) => [node, parseFencingDelayRecord(value)]));
 }
 
 /** The fields of a fencing history entry that `adjustFenceEventForDelay` reads or changes. */

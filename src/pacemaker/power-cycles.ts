@@ -2,8 +2,7 @@
 // survive a master failover.
 
 import type { Env } from '../env/env.ts';
-import { readFileOrEmpty } from '../env/process.ts';
-import { CIB_FILE } from './cib.ts';
+import { readPropertiesFromDisk } from './cib.ts';
 
 const PREFIX = 'ganeti-ha-powercycle-';
 
@@ -22,8 +21,5 @@ export function formatPowerCyclePropertyName(node: string): string {
  * from the CIB on disk, and each is deleted when its node rejoins.
  */
 export function readBootIdsBeforePowerCycle(env: Env): ReadonlyMap<string, string> {
-  const pairs = readFileOrEmpty(env, CIB_FILE).matchAll(
-    new RegExp(` name="${PREFIX}(.*?)" value="(.*?)"`, 'g'),
-  );
-  return new Map([...pairs].map(([, node = '', bootId = '']) => [node, bootId]));
+  return new Map(readPropertiesFromDisk(env, PREFIX));
 }

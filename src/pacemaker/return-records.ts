@@ -3,8 +3,7 @@
 // hours, and a cold start empties the fencing history.
 
 import type { Env } from '../env/env.ts';
-import { readFileOrEmpty } from '../env/process.ts';
-import { CIB_FILE } from './cib.ts';
+import { readPropertiesFromDisk } from './cib.ts';
 
 const PREFIX = 'ganeti-ha-offline-';
 
@@ -51,9 +50,8 @@ export function formatOfflineCauseRecord({ cause, serial, job }: OfflineCauseRec
 
 /** Returns the well-formed records in the CIB on disk. */
 export function readOfflineCauseRecords(env: Env): readonly OfflineCauseRecord[] {
-  const pattern = new RegExp(` name="${PREFIX}([^"]+)" value="([a-z-]+) (\\d+) (\\d+)"`, 'g');
-
-  return [...readFileOrEmpty(env, CIB_FILE).matchAll(pattern)].flatMap(([, node = '', word, serial, job]) => {
+  return readPropertiesFromDisk(env, PREFIX).flatMap(([node, value]) => {
+    const [, word, serial, job] = /^(\S+) (\d+) (\d+)$/.exec(value) ?? [];
     const cause = OFFLINE_CAUSES.find((known) => known === word);
     return cause === undefined ? [] : [{ node, cause, serial: Number(serial), job: Number(job) }];
   });
@@ -72,9 +70,7 @@ export function formatPowerOnPropertyName(node: string): string {
   return POWER_ON_PREFIX + node;
 }
 
-/** Returns the well-formed records of power-ons in the CIB on disk. */
+/** Returns the records of power-ons in the CIB on disk. */
 export function readPowerOnRecords(env: Env): readonly PowerOnRecord[] {
-  const pattern = new RegExp(` name="${POWER_ON_PREFIX}([^"]+)" value="(\\d{1,15})"`, 'g');
-  const pairs = readFileOrEmpty(env, CIB_FILE).matchAll(pattern);
-  return [...pairs].map(([, node = '', atMs]) => ({ node, atMs: Number(atMs) }));
+  return readPropertiesFromDisk(env, POWER_ON_PREFIX).map(([node, value]) => ({ node, atMs: Number(value) }));
 }

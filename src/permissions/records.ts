@@ -13,7 +13,6 @@ export {
 export { deleteFenceDeviceBan, storeFenceDeviceBan } from '../pacemaker/changes/fence-device-bans.ts';
 export {
   deleteProperties,
-  deleteProperty,
   raiseAdminEpoch,
   setProperties,
   setProperty,

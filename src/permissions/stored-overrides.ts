@@ -3,7 +3,7 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { deleteProperty, setProperty } from '../pacemaker/changes/properties.ts';
+import { deleteProperties, setProperty } from '../pacemaker/changes/properties.ts';
 import { queryGanetiHaProperties } from '../pacemaker/cib.ts';
 import {
   type AdminOverrides,
@@ -63,7 +63,7 @@ export async function writePause(env: Env, pause: StoredAdminOverride & Pick<Pau
 }
 
 export async function endPause(env: Env, id: string): Promise<Attempt> {
-  return await deleteProperty(env, toPausePropertyName(id), PROPERTY_WRITE_TIMEOUT_MS);
+  return await deleteProperties(env, [toPausePropertyName(id)], PROPERTY_WRITE_TIMEOUT_MS);
 }
 
 /**

@@ -25,10 +25,6 @@ export interface ListChange {
   readonly remove: readonly string[];
 }
 
-function toMirrorsPropertyName(primary: string): string {
-  return MIRRORS_PREFIX + primary;
-}
-
 /** Returns the mirror records that a node has stored. */
 export function listMirrorRecords({ mirrors }: CopyList, node: string): readonly MirrorRecord[] {
   return [...mirrors.values()].flat().filter(({ primary }) => primary === node);
@@ -36,7 +32,7 @@ export function listMirrorRecords({ mirrors }: CopyList, node: string): readonly
 
 /** Returns the change that replaces all mirror records of a node. */
 export function planMirrorRecords(primary: string, records: readonly MirrorRecord[]): ListChange {
-  const name = toMirrorsPropertyName(primary);
+  const name = MIRRORS_PREFIX + primary;
   const words = records.map(({ volume, secondary, state, seconds }) =>
     [state, seconds, secondary, volume].join('/'),
   );
@@ -92,7 +88,7 @@ export function parseCopyList(properties: Readonly<Record<string, string>>, mode
 /** Returns the names of the properties whose mirror records do not count, and must never count again. */
 export function listDistrustedProperties({ mode, mirrors }: CopyList): readonly string[] {
   const records = mode === 'complete' ? [] : [...mirrors.values()].flat();
-  return [...new Set(records.map(({ primary }) => toMirrorsPropertyName(primary)))];
+  return [...new Set(records.map(({ primary }) => MIRRORS_PREFIX + primary))];
 }
 
 /** Returns the change that makes a copy the only good one of its volume. */

@@ -4,7 +4,7 @@ import { type Attempt, discardResultValue } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { type CommandLine, runTool } from '../../env/tools.ts';
 import { isPacemakerIdle } from '../scheduler.ts';
-import { deleteProperty, setProperty } from './properties.ts';
+import { deleteProperties, setProperty } from './properties.ts';
 
 const TIMEOUT_MS = 30_000;
 
@@ -98,5 +98,5 @@ export async function enableResource(env: Env, id: string): Promise<boolean> {
 export async function resumeCibWrites(env: Env): Promise<void> {
   await outputOf(env, 'pkill', '-PIPE', '--exact', '--euid=hacluster', 'pacemaker-based');
   await setProperty(env, 'ganeti-ha-stored', String(env.clock.now()), TIMEOUT_MS);
-  await deleteProperty(env, 'ganeti-ha-stored', TIMEOUT_MS);
+  await deleteProperties(env, ['ganeti-ha-stored'], TIMEOUT_MS);
 }

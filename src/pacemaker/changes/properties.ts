@@ -127,21 +127,17 @@ async function changeCib(env: Env, args: string[], timeoutMs: number, input?: st
  * Sets one of our cluster properties. `value` must be printable ASCII, because Pacemaker's tools reject other
  * characters in the C locale.
  */
-export function setProperty(env: Env, name: string, value: string, timeoutMs: number): Promise<Attempt> {
-  return changeProperty(env, name, ['--update', value], timeoutMs);
-}
-
-/** Deletes one of our cluster properties. An unset property is no error. */
-export function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<Attempt> {
-  return changeProperty(env, name, ['--delete'], timeoutMs);
-}
-
-async function changeProperty(env: Env, name: string, change: string[], timeoutMs: number): Promise<Attempt> {
+export async function setProperty(
+  env: Env,
+  name: string,
+  value: string,
+  timeoutMs: number,
+): Promise<Attempt> {
   if (!name.startsWith(PROPERTY_PREFIX)) {
     return failure(`the cluster property "${name}" does not belong to ganeti-ha and was not changed`);
   }
 
-  const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
+  const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, '--update', value];
   const changed = await runTool(env, ['crm_attribute', ...args], timeoutMs);
   return discardResultValue(changed, `the cluster property ${name} was not changed`);
 }

@@ -8,7 +8,7 @@ import {
   setAttributeOnNode,
   setLocalNodeAttribute,
 } from '../../../src/pacemaker/changes/attributes.ts';
-import { deleteProperty, setProperty } from '../../../src/pacemaker/changes/properties.ts';
+import { deleteProperties, setProperty } from '../../../src/pacemaker/changes/properties.ts';
 import {
   findPacemakerMasters,
   queryGanetiHaProperties,
@@ -111,7 +111,7 @@ describe('the simulated CIB', () => {
     cluster.pacemaker.setStonithEnabled(false);
     cluster.world.cut([cluster.host('h3')]);
     await cluster.run(15_000);
-    await cluster.on('h1', (env) => deleteProperty(env, NAME, 5_000));
+    await cluster.on('h1', (env) => deleteProperties(env, [NAME], 5_000));
     assert.deepEqual(await read('h2'), {});
     assert.deepEqual(await read('h3'), { [NAME]: 'a "quoted" word' });
     cluster.world.heal([cluster.host('h3')]);
