@@ -133,7 +133,7 @@ function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
 }
 
 /** Returns the line that a monitoring system shows: the worst problem, and the numbers of nodes and instances. */
-function summarize({ snapshot, plan, health, repairs }: ClusterStatus, problems: readonly Problem[]): string {
+function summarize({ snapshot, plan, health }: ClusterStatus, problems: readonly Problem[]): string {
   const { instances, isActing } = health;
   const headline = describeWorstProblem(health, problems) ?? describeAbsentInstances(health);
   const parts = headline === undefined ? [] : [headline];
@@ -148,7 +148,6 @@ function summarize({ snapshot, plan, health, repairs }: ClusterStatus, problems:
     parts.push(`${running.length} of ${formatCount(instances.length, 'instance')} ${verb}`);
   }
 
-  if (repairs?.slowStorage) parts.push(`starts are slow on ${formatTruncatedList(repairs.slowStorage)}`);
   if (isActing) parts.push('work in progress');
   return parts.join('; ');
 }

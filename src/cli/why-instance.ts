@@ -167,12 +167,9 @@ function describeOutlook(
   }
 
   if (instancePlan !== undefined && instancePlan.state !== 'healthy') {
-    const { because, hangingStorage } = instancePlan;
-    const progress = hangingStorage === undefined ? because : describeInstanceProblemCause(instancePlan);
-
     return isRepairProgressing(instancePlan)
       ? [
-          `Work is in progress: ${progress}.`,
+          `Work is in progress: ${instancePlan.because}.`,
           ...formatRemedyLines(advise('To follow it, run', 'gnt-ha status --watch')),
         ]
       : [`It is not being repaired: ${describeInstanceProblemCause(instancePlan)}.`];

@@ -24,7 +24,6 @@ import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
 import { type RepairPassFailure, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasUninterruptibleExport } from '../repair/rules/blocking-jobs.ts';
-import { computeTimeUntilBypassMs } from '../repair/rules/hanging-storage.ts';
 import { findNeededNodes } from '../repair/rules/needed-nodes.ts';
 import {
   computeNextPassDelayMs,
@@ -211,13 +210,7 @@ function scheduleNextPass(
   // Scenario: `a-slow-pass-does-not-delay-a-failover-that-waits-for-drbd`.
   const restMs = hasFailoverWaitingForDrbd(pass) ? 0 : Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
   const restEndMs = nowMs + restMs;
-  const regularMs = restEndMs + computeNextPassDelayMs(state, pass);
-  if (pass === undefined) return { restEndMs, nextPassMs: regularMs };
-
-  // A start that hangs changes nothing, so only a timer can trigger the pass that bypasses it.
-  // Scenario: `starts-that-hang-on-two-pools-hold-up-no-guest-on-other-storage`.
-  const observedMs = nowMs - (clock.now() - pass.facts.nowMs);
-  return { restEndMs, nextPassMs: Math.min(regularMs, observedMs + computeTimeUntilBypassMs(pass.facts)) };
+  return { restEndMs, nextPassMs: restEndMs + computeNextPassDelayMs(state, pass) };
 }
 
 interface RestContext extends Pick<DaemonTasks, 'runner'> {

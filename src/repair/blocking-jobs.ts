@@ -22,13 +22,10 @@ import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../s
 import { logEvents } from './log.ts';
 import type { RepairPassReport } from './pass.ts';
 import {
-  canFailOverToOtherNode,
   collectRecoveryJobs,
   describeBlockingJob,
   describeSlowHook,
   EXPORT_OPCODE,
-  findNodeSetOfflineByJob,
-  isFailoverInPostHooks,
   isRecoveryStalled,
   type JobQueueFacts,
   listBlockingJobs,
@@ -36,25 +33,13 @@ import {
   planEndingBlockingJobs,
 } from './rules/blocking-jobs.ts';
 import { isRecoveryProgressing } from './rules/failover-order.ts';
-import { killMarkOfflineJobInPostHooks } from './slow-hooks.ts';
 
 const INTERVAL_MS = 2_000;
 
 const TIMEOUT_MS = 30_000;
 
-/**
- * How long another job may block a failover before that job is reported and the failover looks for another
- * target node. Most blocking jobs end by themselves within this time.
- */
+/** How long a job or a hook may block a failover before it is reported. Most end by themselves in this time. */
 const LONG_WAIT_MS = 15_000;
-
-/**
- * How long a Ganeti hook may delay the recovery of guests before it counts as slow.
- *
- * A job that only waits for its post hooks may then be killed. By that time Ganeti has launched the hooks,
- * and they survive the kill.
- */
-const HOOKS_MS = 5_000;
 
 /**
  * The UUID of the job filter that keeps backups in the queue. It is fixed, so a later daemon can remove it.
@@ -82,13 +67,6 @@ interface RunContext extends RepairPassReport {
   readonly recovery: readonly UnfinishedJobWithOpcodes[];
 }
 
-/** A job of the recovery, and the running job that blocks it. */
-interface BlockedJob {
-  readonly job: UnfinishedJobWithOpcodes;
-  readonly obstacle: UnfinishedJobWithOpcodes;
-  readonly instance: string;
-}
-
 /**
  * The daemon's task that ends, postpones or reports the Ganeti jobs and hooks which block the recovery of
  * guests. Its timestamps come from the monotonic clock.
@@ -104,23 +82,12 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   #heldSinceMs: number | undefined;
   /** The backups that this task is ending, by job ID. */
   readonly #endingBackups = new Map<number, UnfinishedJobWithOpcodes>();
-  /**
-   * The jobs that this task has killed. luxid lists them a moment longer, and they must not be logged twice.
-   */
-  readonly #killedJobs = new Set<number>();
-  /** For each job of this recovery, the primary node of its instance before that job. */
-  readonly #sourceNodes = new Map<number, string>();
   /** When a recovery was last under way. */
   #recoveringMs = 0;
   /** Since when luxid has left our jobs queued although one of them is ready to run. */
   #stalledSinceMs: number | undefined;
   /** The time since which each job has blocked the recovery, by job ID. */
   #blockingSinceMs: ReadonlyMap<number, number> = new Map();
-  /**
-   * The instances whose blocked failover was canceled in order to choose another target node. This is done
-   * only once for each instance, because there may be no other node.
-   */
-  readonly #replanned = new Set<string>();
   /** The IDs of the unfinished jobs at the time when luxid was last made to reread its queue. */
   #refreshedJobs = '';
 
@@ -149,16 +116,6 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     const { facts, plan, submitted } = pass;
     this.#recovery = collectRecoveryJobs(facts, plan, submitted);
     this.#pass = pass;
-    if (!this.hasRecoveryJobs) {
-      this.#replanned.clear();
-      this.#sourceNodes.clear();
-      this.#killedJobs.clear();
-    }
-
-    for (const { job, on } of submitted) {
-      const primary = plan.instances.find(({ instance }) => instance === on.name)?.subject.primary;
-      if (primary !== undefined) this.#sourceNodes.set(job, primary);
-    }
   }
 
   /**
@@ -171,7 +128,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     if (pass === undefined || sinceEndMs < INTERVAL_MS) return false;
 
     const hasSlowHook =
-      this.hasRecoveryJobs && listRunningHooks(this.#env).some(({ ageMs }) => ageMs >= HOOKS_MS);
+      this.hasRecoveryJobs && listRunningHooks(this.#env).some(({ ageMs }) => ageMs >= LONG_WAIT_MS);
     if (hasSlowHook || this.problems.length > 0 || this.#stalledSinceMs !== undefined) return true;
 
     const mayBeStalled = this.hasRecoveryJobs && listRunningOpcodes(this.#env.files).length === 0;
@@ -231,8 +188,8 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     await this.#refreshStalledQueue(context);
 
     // Both checks below may report the same job. In that case, keep the problem that names the slow hook.
-    const jobProblems = await this.#handleObstacles(context);
-    const hookProblems = await this.#handleSlowHooks(context);
+    const jobProblems = this.#reportObstacles(context);
+    const hookProblems = this.#reportSlowHooks(context);
     const otherProblems = jobProblems.filter(
       ({ job }) => !hookProblems.some((problem) => problem.job === job),
     );
@@ -385,12 +342,8 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     }
   }
 
-  /**
-   * Works around the running jobs that block the recovery, and returns a problem for each job that has
-   * blocked it for `LONG_WAIT_MS` or more.
-   */
-  async #handleObstacles(context: RunContext): Promise<readonly Problem[]> {
-    const { queue, recovery, facts } = context;
+  /** Returns a problem for each running job that has blocked the recovery for `LONG_WAIT_MS` or more. */
+  #reportObstacles({ queue, recovery }: RunContext): readonly Problem[] {
     const nowMs = this.#env.clock.monotonic();
     const blocked = recovery.flatMap((job) =>
       listBlockingJobs(job.id, queue)
@@ -398,23 +351,13 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
           ({ id, running }) =>
             running !== undefined && this.#isUnrelated(id, findProgramThatSubmittedOpcode(running)),
         )
-        .map((obstacle) => ({ job, obstacle, instance: this.#recovery.jobs.get(job.id) ?? '' })),
+        .map((obstacle) => ({ obstacle, instance: this.#recovery.jobs.get(job.id) ?? '' })),
     );
 
     const getSinceMs = ({ id }: UnfinishedJobWithOpcodes): number => this.#blockingSinceMs.get(id) ?? nowMs;
-    const listBlockedFor = (durationMs: number): readonly BlockedJob[] =>
-      blocked.filter(({ obstacle }) => nowMs - getSinceMs(obstacle) >= durationMs);
     this.#blockingSinceMs = new Map(blocked.map(({ obstacle }) => [obstacle.id, getSinceMs(obstacle)]));
 
-    for (const { obstacle } of listBlockedFor(HOOKS_MS)) {
-      if (isFailoverInPostHooks(obstacle, facts, this.#sourceNodes)) {
-        await this.#killFinishedFailover(obstacle, context);
-      }
-    }
-
-    const longBlocked = listBlockedFor(LONG_WAIT_MS);
-    for (const blockedJob of longBlocked) await this.#replanFailover(blockedJob, context);
-
+    const longBlocked = blocked.filter(({ obstacle }) => nowMs - getSinceMs(obstacle) >= LONG_WAIT_MS);
     return [...Map.groupBy(longBlocked, ({ obstacle }) => obstacle)].map(([obstacle, jobs]) => {
       const instances = jobs.map((job) => job.instance);
       return describeBlockingJob(obstacle, instances);
@@ -422,29 +365,11 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   }
 
   /**
-   * Cancels a blocked failover if it could use another node, so that the next pass plans it again.
-   * Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`.
-   */
-  async #replanFailover({ job, obstacle, instance }: BlockedJob, context: RunContext): Promise<void> {
-    if (this.#replanned.has(instance) || !canFailOverToOtherNode(job, obstacle, context.queue)) return;
-
-    const isEnded = await this.#endJob(job.id, 'unblock', context);
-    if (!isEnded) return;
-
-    this.#replanned.add(instance);
-    const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;
-    logEvents(this.#env, 'maintd', [{ event: 'repair-cancelled', instance, job: job.id, done: true, text }]);
-  }
-
-  /**
    * Finds the slow Ganeti hooks on this master that delay the recovery of guests, and returns them as
    * problems.
-   *
-   * One case is solved instead: if a job has marked a node offline and only waits for its post hooks, that
-   * job is killed.
    * Scenario: `a-slow-hook-before-a-job-is-named-and-not-skipped`.
    */
-  async #handleSlowHooks({ call, queue, recovery, facts }: RunContext): Promise<readonly Problem[]> {
+  #reportSlowHooks({ queue, recovery }: RunContext): readonly Problem[] {
     const hooks = listRunningHooks(this.#env);
     const waits = recovery.flatMap((job) =>
       [job, ...listBlockingJobs(job.id, queue)].map((cause) => ({ cause, job })),
@@ -452,45 +377,13 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
 
     const problems: Problem[] = [];
     for (const [cause, waiting] of Map.groupBy(waits, (wait) => wait.cause)) {
-      const { id } = cause;
       const hook = findHookOfOpcode(hooks, cause.running);
-      if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killedJobs.has(id)) continue;
+      if (hook === undefined || hook.ageMs < LONG_WAIT_MS) continue;
 
       const instances = waiting.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
-      const node = findNodeSetOfflineByJob(cause, hook, facts);
-      if (node) {
-        const isKilled = await killMarkOfflineJobInPostHooks(
-          call,
-          this.#env,
-          facts.permissionContext,
-          { id, node, hook },
-          queue.jobs,
-        );
-        if (isKilled) {
-          this.#killedJobs.add(id);
-          continue;
-        }
-      }
-
-      if (hook.ageMs >= LONG_WAIT_MS) problems.push(describeSlowHook(cause, hook, instances));
+      problems.push(describeSlowHook(cause, hook, instances));
     }
     return problems;
-  }
-
-  /**
-   * Kills a failover of which only the post hooks are left, which frees its locks. The hooks keep running.
-   */
-  async #killFinishedFailover(job: UnfinishedJobWithOpcodes, context: RunContext): Promise<void> {
-    if (this.#killedJobs.has(job.id)) return;
-
-    const isKilled = await this.#endJob(job.id, 'kill', context);
-    if (!isKilled) return;
-
-    this.#killedJobs.add(job.id);
-    const hook = findHookOfOpcode(listRunningHooks(this.#env), job.running);
-    const detail = hook ? `: ${hook.path}` : '';
-    const text = `it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on${detail}`;
-    this.#logGaveWay(locateJob(job, context).instance, job.id, text);
   }
 
   #logGaveWay(instance: string, job: number, text: string): void {

@@ -1,4 +1,4 @@
-// Cancels waiting repair jobs that are obsolete, or stuck behind a start that hangs.
+// Cancels waiting repair jobs that are obsolete.
 
 import type { Env } from '../env/env.ts';
 import { isolateInstance } from '../ganeti/isolate.ts';
@@ -7,12 +7,11 @@ import { cancelOwnJob } from '../permissions/queue.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import type { RepairSnapshot } from './load.ts';
 import { explainObsoleteRepairJob, isUnfinishedRepairJob } from './rules/jobs.ts';
-import { explainReplacement } from './rules/replacement.ts';
 
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 
 /**
- * Cancels the repair jobs that still wait in Ganeti's queue but must no longer run, or must be replaced.
+ * Cancels the repair jobs that still wait in Ganeti's queue but must no longer run.
  *
  * If the failed node is back, for example, a failover would run the instance twice, and a reinstallation
  * would destroy its last copy. A job that cannot be canceled has already started.
@@ -22,8 +21,7 @@ type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 export async function cancelObsoleteRepairJobs(
   call: LuxiCall,
   env: Pick<Env, 'log' | 'files' | 'host'>,
-  { facts, plan }: Pick<RepairSnapshot, 'facts' | 'plan'>,
-  isUnattended: boolean,
+  { facts }: Pick<RepairSnapshot, 'facts'>,
 ): Promise<readonly CancelEvent[]> {
   const { jobs, instances } = facts;
   const canceled: CancelEvent[] = [];
@@ -33,21 +31,16 @@ export async function cancelObsoleteRepairJobs(
     const instance = instances.find(({ name }) => job.instances.includes(name));
     if (instance === undefined) continue;
 
-    const explain = (): readonly (string | undefined)[] => {
-      const obsolete = job.untouched === true ? explainObsoleteRepairJob(job, instance, facts) : undefined;
-      return [obsolete, obsolete ?? explainReplacement(job, instance, { facts, plan, isUnattended })];
-    };
-    const [whyObsolete, text] = isolateInstance(explain, (because) => {
-      env.log('warning', `${instance.name}: job ${job.id} was not examined: ${because}`);
-      return [];
-    });
+    const text = isolateInstance(
+      () => (job.untouched === true ? explainObsoleteRepairJob(job, instance, facts) : undefined),
+      (because) => void env.log('warning', `${instance.name}: job ${job.id} was not examined: ${because}`),
+    );
     if (text === undefined) continue;
 
     const { done, message } = await cancelOwnJob(call, env, job.id);
     const { name } = instance;
     const outcome = done ? 'was cancelled' : `could not be cancelled (${message})`;
-    const code = whyObsolete === undefined ? '' : 'GNH402 ';
-    env.log('warning', `${code}${name}: job ${job.id} (${job.step ?? 'repair'}) ${outcome}: ${text}`);
+    env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${outcome}: ${text}`);
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
   }
   return canceled;

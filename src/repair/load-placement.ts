@@ -8,7 +8,6 @@ import { queryLocks, queryNodes } from '../ganeti/queries.ts';
 import { askHailForTargetNodes, type HailAnswer, observeInstanceDistribution } from '../placement/observe.ts';
 import type { RepairFacts, RepairPlan } from './facts.ts';
 import type { RepairInputs, RepairSnapshot } from './load.ts';
-import { nameStorage } from './rules/hanging-storage.ts';
 import { isOwnStartOrFailoverJob } from './rules/jobs.ts';
 import { toPlacementFacts } from './rules/placement-requests.ts';
 import { listPlacementRequests, needsNodeCapacityQuery, planRepairsWithTagChanges } from './rules/plan.ts';
@@ -46,7 +45,7 @@ export async function planRepairsWithPlacement(
   const { advice, problem } = await askHailForRepairTargetNodes(env, { ...withResources, nodes });
 
   const facts = { ...withResources, nodes, advice };
-  return { facts, plan: planRepairsWithTagChanges(facts, newId, draft.hanging), hailProblem: problem };
+  return { facts, plan: planRepairsWithTagChanges(facts, newId), hailProblem: problem };
 }
 
 /**
@@ -84,10 +83,7 @@ function loadForPlan(env: Env, input: PlanningInput, plan: RepairPlan): Promise<
 
   const living = input.living.filter((name) => groups.has(nodes.get(name)?.group));
 
-  // Do not ask the nodes about a guest that waits for hanging storage. That would only delay the others.
-  const moving = unhealthy
-    .filter(({ subject, action }) => action.kind !== 'wait' || !plan.hanging.has(nameStorage(subject)))
-    .map(({ instance }) => instance);
+  const moving = unhealthy.map(({ instance }) => instance);
   return loadPlacementFacts(env, { ...input, living }, moving);
 }
 

@@ -25,7 +25,6 @@ import { isStorageTimeoutError } from '../ganeti/start-errors.ts';
 import { breaksInstancePolicy } from '../placement/rules/broken-rules.ts';
 import type { RepairAction, RepairFacts, RepairInstance } from './facts.ts';
 import { getStorageKind } from './rules/diagnose.ts';
-import type { HangPredictor } from './rules/hanging-storage.ts';
 import { isStartOrFailover } from './rules/jobs.ts';
 import { permitsRepairType } from './rules/policy.ts';
 
@@ -36,9 +35,6 @@ interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits' | 'canFa
    * run in parallel.
    */
   readonly isInSteps?: boolean;
-  /** The hanging storage whose starts the job must not wait for. */
-  readonly bypassed?: readonly string[];
-  readonly wouldHang?: HangPredictor;
 }
 
 /**
@@ -57,7 +53,7 @@ export function buildStepOpcodes(
   // All failovers and starts are submitted at once, so they carry rate limits with which Ganeti caps how many
   // run in parallel.
   if (isStartOrFailover(step)) {
-    why.limits = buildRateLimits(findRepairTargetNode(action, instance), context);
+    why.limits = buildRateLimits(instance, findRepairTargetNode(action, instance), context);
   }
 
   const target = action.target ?? instance.secondary;
@@ -85,15 +81,15 @@ export function findRepairTargetNode(
 /**
  * Returns Ganeti's rate limits for a failover or start: one for the cluster, and one for the target node.
  *
- * Hanging starts may have used up these limits, so the jobs that bypass them are counted under another name.
- * Each hanging storage halves the cluster's limit, because its jobs also keep their slots in Ganeti's queue.
+ * Each disk template has limits of its own, so that starts which hang on one kind of storage hold up no other.
  */
 function buildRateLimits(
+  { template }: RepairInstance,
   target: string | undefined,
-  { limits, bypassed = [] }: StepContext,
+  { limits }: StepContext,
 ): Readonly<Record<string, number>> {
-  const name = ['gnt-ha failovers', ...bypassed].join(' past ');
-  const rateLimits = { [name]: Math.max(1, Math.floor(limits.cluster / 2 ** bypassed.length)) };
+  const name = `gnt-ha failovers on ${template}`;
+  const rateLimits = { [name]: limits.cluster };
   if (target !== undefined) rateLimits[`${name} to ${target}`] = limits.node;
   return rateLimits;
 }
@@ -101,7 +97,7 @@ function buildRateLimits(
 function buildPlainOpcodes(
   action: RepairAction,
   instance: RepairInstance,
-  { iallocator, canFailOverInSteps = false, wouldHang }: StepContext,
+  { iallocator, canFailOverInSteps = false }: StepContext,
   why: JobReason,
 ): readonly Opcode[] {
   const { step, start, target, mirror, retry } = action;
@@ -122,9 +118,8 @@ function buildPlainOpcodes(
       // A failover fails if the primary node cannot close the disks, and locks two nodes while storage hangs.
       // In these cases, just change the primary node in Ganeti's configuration. This would not stop a running
       // guest, so the guest must be known to be down.
-      const isRetryFromPrimary = instance.failedStart?.node === primary;
-      const mayHang = hasStorageTimedOut(instance) || (isRetryFromPrimary && wouldHang?.(instance, target));
-      const needsReassignment = retry?.isStuck === true || (canFailOverInSteps && mayHang);
+      const needsReassignment =
+        retry?.isStuck === true || (canFailOverInSteps && hasStorageTimedOut(instance));
       const mayReassign = needsReassignment && instance.observed.state.kind === 'down';
       if (mayReassign && target !== undefined) return changePrimaryIfStillOnNode(name, primary, target, why);
       return failOverIfPrimaryUnchanged(name, primary, destination, why);
@@ -141,9 +136,6 @@ function buildPlainOpcodes(
 
 /**
  * Whether the last start has failed because its node gave up waiting for shared storage, as `rbd map` does.
- *
- * A `HangPredictor` cannot replace this test. It postpones the jobs of other instances too, so it forgets a
- * timeout after five minutes, and this instance's retry may come later than that.
  */
 function hasStorageTimedOut(instance: RepairInstance): boolean {
   return getStorageKind(instance) === 'shared' && isStorageTimeoutError(instance.failedStart?.error ?? '');

@@ -16,7 +16,6 @@ import type { PermissionContext } from '../permissions/rules/table.ts';
 import { listOpenEvacuations } from '../state/incident-tags.ts';
 import type {
   FailedJobSubmission,
-  HangingStorage,
   RepairAction,
   RepairFacts,
   RepairInstance,
@@ -32,18 +31,7 @@ import {
   encodeTagChangeForReasonTrail,
   mergeDeferredTagChange,
 } from './rules/deferred-tag-writes.ts';
-import {
-  type FailoverPriorityGroup,
-  hasOngoingStartsOrFailovers,
-  orderStartsAndFailovers,
-} from './rules/failover-order.ts';
-import {
-  createHangPredictor,
-  formatBypassReason,
-  type HangPredictor,
-  listBypassedStorage,
-  nameStorage,
-} from './rules/hanging-storage.ts';
+import { hasOngoingStartsOrFailovers, orderStartsAndFailovers } from './rules/failover-order.ts';
 import { formatRepairReasonTrailSource, formatTargetNodeReason, isStartOrFailover } from './rules/jobs.ts';
 import { getRepairStepPermissionContext } from './rules/permission.ts';
 import { addTagsForNodeReadmission } from './rules/readmission-tags.ts';
@@ -81,10 +69,6 @@ interface PlanSubmission extends SubmitOptions {
   readonly call: LuxiCall;
   readonly env: Pick<Env, 'clock'>;
   readonly facts: RepairFacts;
-  readonly hanging: HangingStorage;
-  readonly wouldHang: HangPredictor;
-  /** The name of the storage that each planned step uses. */
-  readonly storageByInstance: ReadonlyMap<string, string>;
   /** The results so far, to which `submitInBatches` appends. */
   readonly results: SubmissionResult[];
 }
@@ -114,10 +98,7 @@ export async function submitRepairPlanJobs(
   const { isUnattended = false } = options;
   const { steps, refused } = listPlannedSteps(facts, plan, isUnattended);
   const results: SubmissionResult[] = [...refused];
-  const storageByInstance = new Map(steps.map((step) => [step.instance.name, nameStorageOfStep(step)]));
-  const { hanging } = plan;
-  const wouldHang = createHangPredictor(facts, hanging);
-  const submission = { ...options, call, env, facts, hanging, wouldHang, storageByInstance, results };
+  const submission = { ...options, call, env, facts, results };
   const urgentSteps = steps.filter(({ action }) => isStartOrFailover(action.step));
 
   const stepsOfUpInstances = urgentSteps.filter(({ instance }) => instance.adminState === 'up');
@@ -155,32 +136,12 @@ export async function submitRepairPlanJobs(
  * @returns Whether all of them were sent to luxid and answered. If not, a later pass has to continue.
  */
 async function submitUrgent(submission: PlanSubmission, steps: readonly PlannedStep[]): Promise<boolean> {
-  const priorityClasses = orderStartsAndFailovers(steps, submission.facts, submission.wouldHang);
+  const { facts, isUnattended = false } = submission;
+  const due = orderStartsAndFailovers(steps, facts, isUnattended);
+  const requests = due.flatMap((step) => splitIfContended(requestStepJob(submission, step, []), facts));
 
-  for (const priorityClass of priorityClasses) {
-    const hasLuxidAnswered = await submitPriorityClass(submission, priorityClass);
-    const mustLowerPrioritiesWait = submission.isUnattended && priorityClass.isHeldAwaited;
-    if (!hasLuxidAnswered || mustLowerPrioritiesWait) return false;
-  }
-  return !submission.isUnattended || priorityClasses.every(({ held }) => held.length === 0);
-}
-
-/** Submits the starts and failovers of one priority, and returns whether luxid has answered. */
-function submitPriorityClass(
-  submission: PlanSubmission,
-  { after, plain, inSteps, held }: FailoverPriorityGroup<PlannedStep>,
-): Promise<boolean> {
-  const { facts, results, isUnattended } = submission;
-  const higherJobIds = [...after, ...listJobIds(results)];
-
-  // The daemon leaves `held` to a later repair pass, while `gnt-ha repair` submits ordinary failovers now.
-  const plainSteps = isUnattended ? plain : [...plain, ...held];
-  const splitSteps = inSteps.map((step) => ({ ...step, isInSteps: true }));
-
-  const requests = [...splitSteps, ...plainSteps]
-    .map((step) => requestStepJob(submission, step, higherJobIds))
-    .flatMap((request) => splitIfContended(request, facts));
-  return submitInBatches(submission, requests);
+  const hasLuxidAnswered = await submitInBatches(submission, requests);
+  return hasLuxidAnswered && due.length === steps.length;
 }
 
 /**
@@ -341,16 +302,11 @@ function listPlannedSteps(
 /**
  * Returns the request for the job of one repair step.
  *
- * @param earlier The jobs that must have ended first, with any result, unless they hang on other storage.
+ * @param after The jobs that must have ended first, with any result.
  */
-function requestStepJob(
-  submission: PlanSubmission,
-  step: PlannedStep,
-  earlier: readonly number[],
-): JobRequest {
+function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: readonly number[]): JobRequest {
   const { instance, action, tags, deferred, because, isInSteps = false } = step;
-  const { facts, wouldHang } = submission;
-  const { after, bypassed } = avoidHangingStorage(submission, step, earlier);
+  const { facts } = submission;
   const on = { object: 'instance', name: instance.name } as const;
   const why = toJobReason(submission, action.pending.id, because);
   const nodes = [instance.primary, instance.secondary ?? '']
@@ -368,14 +324,10 @@ function requestStepJob(
   const buildOpcodes = (): readonly Opcode[] => {
     const ops = [
       ...changeTags(toTagTarget(on), tags, why),
-      ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps, bypassed, wouldHang }),
+      ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps }),
     ];
 
-    const reasons = [
-      ...incidentIds,
-      ...encodeTagChangeForReasonTrail(deferred),
-      ...bypassed.map(formatBypassReason),
-    ];
+    const reasons = [...incidentIds, ...encodeTagChangeForReasonTrail(deferred)];
     const chosenNode = findRepairTargetNode(action, instance);
     if (chosenNode !== undefined) reasons.push(formatTargetNodeReason(chosenNode));
 
@@ -405,26 +357,6 @@ function listNeededOfflineJobs(
     .filter(({ name }) => !(isInSteps && beingMarkedOffline.includes(name)))
     .map(({ offlineBy }) => offlineBy)
     .filter((id) => id !== undefined);
-}
-
-/** Returns the jobs for which a step waits, and the hanging storage whose jobs it bypasses. */
-function avoidHangingStorage(
-  { hanging, results, storageByInstance }: PlanSubmission,
-  step: PlannedStep,
-  earlier: readonly number[],
-): { readonly after: readonly number[]; readonly bypassed: readonly string[] } {
-  const listJobsOn = (name: string): readonly number[] => [
-    ...(hanging.get(name)?.jobs ?? []),
-    ...listJobIds(results.filter(({ on }) => storageByInstance.get(on.name) === name)),
-  ];
-  const storage = nameStorageOfStep(step);
-  const bypassed = listBypassedStorage(storage, hanging);
-  const bypassedJobs = bypassed.flatMap(listJobsOn);
-  return { after: earlier.filter((id) => !bypassedJobs.includes(id)), bypassed };
-}
-
-function nameStorageOfStep({ instance, action }: PlannedStep): string {
-  return nameStorage(instance, findRepairTargetNode(action, instance));
 }
 
 /**

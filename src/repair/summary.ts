@@ -297,7 +297,7 @@ export function summarizeRepairPass(
   };
 }
 
-type PassResults = Pick<RepairState, 'open' | 'counts' | 'behind' | 'waits' | 'slowStorage'> & {
+type PassResults = Pick<RepairState, 'open' | 'counts' | 'behind' | 'waits'> & {
   readonly reasons: readonly Problem[];
 };
 
@@ -311,7 +311,6 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number): 
     behind: listOldCopies(facts),
     reasons: collectReasons(pass, waits, nowMs),
     waits,
-    ...(plan.hanging.size > 0 && { slowStorage: [...plan.hanging.keys()] }),
   };
 }
 

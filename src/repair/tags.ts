@@ -39,14 +39,15 @@ const FREE_SLOTS = 2;
 /**
  * Lowers the cluster-wide limit on parallel repairs so that some of Ganeti's job slots stay free.
  *
- * Starts and failovers are counted separately from other repairs, and both groups may reach the limit. Each
- * group therefore gets half of the usable slots.
+ * The starts and failovers of each disk template are counted separately, and so are all other repairs, which
+ * wait for them. The usable slots are therefore divided among the templates in use, and at least halved.
  */
 export function capLimitsToJobSlots(
   { cluster, node }: RepairConcurrencyLimits,
   maxRunningJobs: number,
+  templates: number,
 ): RepairConcurrencyLimits {
-  const slotsPerGroup = Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2));
+  const slotsPerGroup = Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / Math.max(2, templates)));
   return { cluster: Math.min(cluster, slotsPerGroup), node };
 }
 

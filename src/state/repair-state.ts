@@ -34,8 +34,6 @@ export interface RepairState {
   readonly reasons: readonly Problem[];
   /** The instances that are down or under repair, the longest wait first. A long list is truncated. */
   readonly waits: readonly InstanceAwaitingRecovery[];
-  /** The names of the storage on which starts make no progress. That alone is not a problem. */
-  readonly slowStorage?: readonly string[] | undefined;
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
   /**
@@ -136,7 +134,6 @@ export function readRepairState(
     needs: makeValidatorOptional(isObject),
     reasons: isValidProblemList,
     waits: Array.isArray,
-    slowStorage: makeValidatorOptional(Array.isArray),
     incidents: Array.isArray,
     balancing: makeValidatorOptional(isText),
     taskSuccesses: makeValidatorOptional(isObject),

@@ -174,13 +174,13 @@ export const SETTINGS = {
     tag: 'ocf:repair:max:',
     ...range(1, 9_999, 'smaller'),
     default: 8,
-    description: 'How many failovers run at a time.',
+    description: 'How many failovers of one disk template run at a time.',
   },
   'repairs.max-parallel-per-node': {
     tag: 'ocf:repair:max-node:',
     ...range(1, 9_999, 'smaller'),
     default: 2,
-    description: 'How many failovers to the same node run at a time.',
+    description: 'How many failovers of one disk template run to the same node at a time.',
   },
   'repairs.mirror-wait': {
     tag: 'ocf:repair:mirror-wait:',

@@ -3,8 +3,7 @@
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import { shell } from '../../env/quote.ts';
-import { findProgramThatSubmittedOpcode } from '../../ganeti/job.ts';
-import { isGanetiHaOpcode, isOcfAgentJobSource } from '../../ganeti/jobs.ts';
+import { isGanetiHaOpcode } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import {
   findJobsHoldingNeededLocks,
@@ -19,7 +18,7 @@ import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { RepairFacts, RepairInstance, RepairPlan, SubmittedRepairJob } from '../facts.ts';
-import { isStartOrFailover, readRepairId } from './jobs.ts';
+import { isStartOrFailover } from './jobs.ts';
 import { mayStartRepair } from './policy.ts';
 import { findOtherRepairer, isFailoverLeftToHarep } from './repairs-off.ts';
 
@@ -168,68 +167,6 @@ export function isRecoveryStalled(
   const open = new Set(jobs.map(({ id }) => id));
   const queued = jobs.filter(({ status, ops }) => status === 'queued' && ops.some(isGanetiHaOpcode));
   return queued.some((job) => !listJobDependencies(job).some((id) => open.has(id)));
-}
-
-/**
- * Whether a job is one of our failovers that waits for the lock of one node, and could use another target.
- */
-export function canFailOverToOtherNode(
-  { id, ops }: UnfinishedJobWithOpcodes,
-  obstacle: UnfinishedJobWithOpcodes,
-  { locks }: JobQueueFacts,
-): boolean {
-  const names = findJobsHoldingNeededLocks(id, locks).get(obstacle.id) ?? [];
-  const isOfOneNode = names.length > 0 && names.every((name) => /^node(-res)?\/\w/.test(name));
-  return isOfOneNode && ops.some((op) => typeof op.target_node === 'string' && isOfRepair(op));
-}
-
-function isOfRepair(op: Opcode): boolean {
-  return readRepairId(findProgramThatSubmittedOpcode(op)) !== undefined;
-}
-
-/**
- * Whether a job is one of our failovers that only waits for its post hooks. Such a job can be killed safely:
- * the hooks keep running without it, and their result changes nothing (lib/mcpu.py, _ExecLU).
- * Scenario: `a-slow-hook-after-a-failover-delays-no-other-failover`.
- *
- * @param sources The primary node of each job's instance before that job.
- */
-export function isFailoverInPostHooks(
-  { id, ops, running }: UnfinishedJobWithOpcodes,
-  { instances }: RepairFacts,
-  sources: ReadonlyMap<number, string>,
-): boolean {
-  const isInFinalFailover = running?.OP_ID === 'OP_INSTANCE_FAILOVER' && running === ops.at(-1);
-  if (!isInFinalFailover || !isOfRepair(running)) return false;
-
-  // The failover has done its work if the guest runs, and has another primary node than before.
-  const instance = instances.find(({ name }) => name === running.instance_name);
-  const source = sources.get(id);
-  return instance?.observed.state.kind === 'running' && source !== undefined && source !== instance.primary;
-}
-
-/**
- * Checks whether a job from our resource agent has marked a node offline and now only waits for its post
- * hooks. If so, returns the name of that node.
- *
- * Checking the offline flag alone would not be enough. After setting it, the job still has to promote another
- * master candidate and revoke the node's keys.
- * Scenario: `a-slow-hook-after-the-offline-job-delays-no-failover`.
- */
-export function findNodeSetOfflineByJob(
-  { running }: UnfinishedJobWithOpcodes,
-  hook: RunningHook,
-  { nodes }: RepairFacts,
-): string | undefined {
-  const isOwnOfflineJob =
-    running?.offline === true && isOcfAgentJobSource(findProgramThatSubmittedOpcode(running));
-
-  // Check that the node really is offline. A running hook does not prove success, because Ganeti also runs
-  // the `config-update` hooks after an opcode has failed.
-  const node = nodes.get(hook.target);
-  const isMarkedOffline = node?.state === 'dead' && node.offlineBy === undefined;
-
-  return isOwnOfflineJob && hook.isPost && isMarkedOffline ? hook.target : undefined;
 }
 
 /** Returns the problem for a hook that delays the recovery of these instances. */

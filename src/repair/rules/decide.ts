@@ -33,7 +33,6 @@ import { getRepairTypeOfStep, mayStartRepair, permitsRepairType } from './policy
 import {
   describeFailedAttempts,
   describeJobOutcome,
-  divertStartFromSilentMount,
   explainWhyInstanceCannotMove,
   findRepairIdOfRecentRestart,
   listFailedStartAttempts,
@@ -426,8 +425,7 @@ function decidePendingRepair(
   }
   if (next.kind === 'wait') return createWaitDecision('pending', next);
 
-  const attempt = divertStartFromSilentMount(next, { ...pending, jobs: known }, diagnosis, instanceCase);
-  const { step, because } = attempt.instead ?? diagnosis;
+  const { step, because } = next.instead ?? diagnosis;
   const nodeWait = findNodeReturnWait({ step, because }, pending, known, instanceCase);
   if (nodeWait !== undefined) return createWaitDecision('pending', nodeWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
@@ -440,7 +438,7 @@ function decidePendingRepair(
   if (step === 'reinstall' && isStartTagWrong) return saveAdminState(pending, isUp, because);
 
   const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
-  const retry = attempt.retry && { retry: attempt.retry };
+  const retry = next.retry && { retry: next.retry };
   return { state: 'pending', action: { ...action, ...retry }, because };
 }
 

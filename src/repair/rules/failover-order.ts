@@ -3,7 +3,6 @@
 import { findUnmetRequirement, hasSilentFile } from '../../ganeti/node-requirements.ts';
 import type { PlannedInstanceAction, RepairFacts, RepairInstance, RepairJob } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
-import { HANG_MS, type HangPredictor } from './hanging-storage.ts';
 import { isOwnStartOrFailoverJob, isUnfinishedRepairJob } from './jobs.ts';
 import { createRepairPriorityLookup } from './policy.ts';
 
@@ -13,23 +12,6 @@ interface UrgentStep {
     Extract<PlannedInstanceAction, { kind: 'repair' }>,
     'step' | 'target' | 'memoryLimit'
   >;
-}
-
-/** The starts and failovers of one priority, which wait for the jobs of all higher priorities. */
-export interface FailoverPriorityGroup<Step> {
-  /** The unfinished jobs of a higher priority that earlier passes have submitted. */
-  readonly after: readonly number[];
-  /** The starts, and the failovers that use Ganeti's own opcode. */
-  readonly plain: readonly Step[];
-  /** The failovers that are split into two opcodes (see `failOverByChangingPrimary`), and run in parallel. */
-  readonly inSteps: readonly Step[];
-  /**
-   * The failovers that cannot run in steps yet, because DRBD has not noticed that the primary node is dead.
-   * The daemon submits them in a later repair pass.
-   */
-  readonly held: readonly Step[];
-  /** Whether lower priorities still wait for `held`. They wait no longer than for a start that hangs. */
-  readonly isHeldAwaited: boolean;
 }
 
 /** How long a failover waits for DRBD to notice a dead node. After that, Ganeti's own failover is tried. */
@@ -42,73 +24,41 @@ const MAX_DRBD_WAIT_MS = 60_000;
 const MAX_WAIT_MS = 120_000;
 
 /**
- * Groups starts and failovers by priority, the highest first. Instances that stay stopped come last, because
- * nobody waits for them.
- * Scenario: `instances-of-a-higher-priority-run-before-others-are-started`.
+ * Returns the starts and failovers in the order in which Ganeti is to begin them, the highest priority first.
+ *
+ * A failover is left to a later pass of the daemon while DRBD on the secondary node still reports the dead
+ * primary as connected, because DRBD would refuse the promotion.
+ * Scenario: `failovers-of-drbd-run-side-by-side-when-drbd-has-noticed-the-death`.
  *
  * @param steps The steps, the most important first.
  */
 export function orderStartsAndFailovers<Step extends UrgentStep>(
   steps: readonly Step[],
   facts: RepairFacts,
-  wouldHang?: HangPredictor,
-): readonly FailoverPriorityGroup<Step>[] {
-  if (steps.length === 0) return [];
-
+  isUnattended: boolean,
+): readonly (Step & { readonly isInSteps: boolean })[] {
   const importanceOf = createRepairPriorityLookup(facts);
-  const rankOf = (instance: RepairInstance): number => {
-    // A DRBD instance can fail over only to its secondary node. If another job has locked that node, rank the
-    // instance last, so that no other instance waits behind it.
-    const isLocked = facts.nodes.get(instance.secondary ?? '')?.isLocked === true;
+  const rankOf = ({ instance }: Step): number =>
+    wouldHangWithLocks(instance, facts) ? -1 : importanceOf(instance, undefined).priority;
+  const isHeld = (step: Step): boolean =>
+    canRunInSteps(step, facts) && step.instance.observed.isSecondaryConnected === true;
 
-    // Ganeti's own failover would keep the dead node locked for as long as the storage hangs.
-    // Scenario: `with-failover-hooks-a-file-server-fails-over-before-its-clients`.
-    const wouldHangWithLocks =
-      facts.canFailOverInSteps !== true &&
-      (wouldHang?.(instance) === true || hasHangingFile(instance, facts));
-    return instance.adminState === 'up' && !isLocked && !wouldHangWithLocks
-      ? importanceOf(instance, undefined).priority
-      : -1;
-  };
-
-  const earlierJobs = listRecentJobs(facts).map(({ id, instance }) => ({ id, rank: rankOf(instance) }));
-  const stepsByRank = Map.groupBy(steps, ({ instance }) => rankOf(instance));
-  return [...stepsByRank]
-    .sort(([left], [right]) => right - left)
-    .map(([rank, members]) => {
-      const after = earlierJobs.filter((job) => job.rank > rank).map(({ id }) => id);
-      return buildPriorityClass(members, after, facts);
-    });
+  return steps
+    .filter((step) => !(isUnattended && isHeld(step)))
+    .toSorted(
+      (left, right) =>
+        rankOf(right) - rankOf(left) || Number(delaysOthers(left)) - Number(delaysOthers(right)),
+    )
+    .map((step) => ({ ...step, isInSteps: canRunInSteps(step, facts) && !isHeld(step) }));
 }
 
-/** Whether a node has found that one of the instance's files does not answer. */
-function hasHangingFile({ name }: RepairInstance, { survey }: RepairFacts): boolean {
-  if (survey === undefined) return false;
+/**
+ * Whether Ganeti's own failover would keep the dead node locked, because the instance's files do not answer.
+ * Scenario: `with-failover-hooks-a-file-server-fails-over-before-its-clients`.
+ */
+function wouldHangWithLocks({ name }: RepairInstance, { survey, canFailOverInSteps }: RepairFacts): boolean {
+  if (survey === undefined || canFailOverInSteps === true) return false;
   return [...survey.answers.keys()].some((node) => hasSilentFile(survey, name, node));
-}
-
-function buildPriorityClass<Step extends UrgentStep>(
-  steps: readonly Step[],
-  after: readonly number[],
-  facts: RepairFacts,
-): FailoverPriorityGroup<Step> {
-  const sorted = steps.toSorted((left, right) => Number(delaysOthers(left)) - Number(delaysOthers(right)));
-  const splittable = new Set(sorted.filter((step) => canRunInSteps(step, facts)));
-
-  // Postpone a failover while DRBD on the secondary node still reports the dead primary as connected. DRBD
-  // would refuse the promotion. An ordinary failover would not help: it would wait for DRBD too, and hold the
-  // dead node's lock meanwhile.
-  // Scenario: `failovers-of-drbd-run-side-by-side-when-drbd-has-noticed-the-death`.
-  const isHeld = ({ instance }: Step): boolean => instance.observed.isSecondaryConnected === true;
-  const held = [...splittable].filter(isHeld);
-
-  return {
-    after,
-    plain: sorted.filter((step) => !splittable.has(step)),
-    inSteps: [...splittable].filter((step) => !isHeld(step)),
-    held,
-    isHeldAwaited: held.some(({ instance }) => measureOfflineMs(instance, facts) < HANG_MS),
-  };
 }
 
 /** Returns how long ago the dead primary node of an instance was marked offline, or last changed. */

@@ -5,7 +5,7 @@ import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import type { NeededNodes } from '../../state/repair-state.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairPlan } from '../facts.ts';
 import { diagnoseInstance, getStorageKind } from './diagnose.ts';
-import { isStartOrFailover } from './jobs.ts';
+import { isOwnStartOrFailoverJob, isStartOrFailover } from './jobs.ts';
 import { findRepairObstacle } from './problems.ts';
 
 /** How long a start without progress keeps the failed nodes off. A healthy start on Ceph can take a minute. */
@@ -38,13 +38,15 @@ export function findNeededNodes(
 
   // Starts that hang keep no node off for long. Their file server may have its disks on that very node.
   // Scenario: `starts-that-hang-do-not-keep-the-node-of-their-file-server-off`.
-  const isStuck = ({ hangingStorage }: InstanceRepairPlan): boolean =>
-    hangingStorage !== undefined && hangingStorage.stalledMs >= MAX_START_MS;
+  const agesMs = facts.jobs
+    .filter(isOwnStartOrFailoverJob)
+    .flatMap(({ runningSinceMs }) => (runningSinceMs ? [Math.abs(facts.nowMs - runningSinceMs)] : []));
+  const isStuck = agesMs.length > 0 && agesMs.every((ageMs) => ageMs >= MAX_START_MS);
 
   return {
     offline,
     possiblyUp: offline.filter((node) => nodes.get(node)?.state !== 'dead'),
-    isRecovering: absent.some((plan) => isBeingRecovered(plan) && !isStuck(plan)),
+    isRecovering: absent.some(isBeingRecovered) && !isStuck,
     nodes: [...instanceByNode].map(([node, instance]) => ({ node, instance })),
   };
 }

@@ -1,7 +1,6 @@
 // Makes the repair plan for all instances, within the nodes' free resources and the limits on parallel
 // repairs.
 
-import { isGuestAbsent } from '../../instances/rules/health.ts';
 import {
   attributeActionToFailedNodes,
   findPermissionRefusal,
@@ -12,7 +11,6 @@ import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { isNextTargetReady } from '../../placement/rules/next-target.ts';
 import { type Placements, placeInstances } from '../../placement/rules/place.ts';
 import type {
-  HangingStorage,
   InstanceRepairPlan,
   RepairAction,
   RepairFacts,
@@ -37,13 +35,7 @@ import {
   hasOtherOnlineNode,
   indexOnlineNodesByNodeGroup,
 } from './diagnose.ts';
-import {
-  createHangPredictor,
-  findHangingStorage,
-  type HangPredictor,
-  nameStorage,
-} from './hanging-storage.ts';
-import { indexJobs, isOwnStartOrFailoverJob, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
+import { indexJobs, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
 import { findWhyRepairStepIsForbidden } from './permission.ts';
 import { listNodesOfInstance, toPlacementFacts, toPlacementRequest } from './placement-requests.ts';
 import {
@@ -113,10 +105,8 @@ function listRetryFallbacks(
 function scheduleRepairs(
   cases: readonly DecidedCase[],
   facts: RepairFacts,
-  hanging: HangingStorage,
 ): readonly InstanceRepairDecision[] {
   const decisions = placeRepairs(cases, facts);
-  const wouldHang = createHangPredictor(facts, hanging);
   const running = countRunning(cases, facts);
   const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
 
@@ -130,10 +120,9 @@ function scheduleRepairs(
 
     // Starts and failovers are all submitted at once, and Ganeti's rate limits cap how many run in parallel.
     // They thus need not wait for another repair pass. Only a limit of 0 holds them back here.
-    const limitWait = isStartOrFailover(action.step)
+    const wait = isStartOrFailover(action.step)
       ? running.findZeroLimit()
       : (findCleanup(interrupted, nodes) ?? running.findExceededLimit(nodes));
-    const wait = limitWait ?? findStorageWait(instance, action, wouldHang);
     if (wait !== undefined) {
       return createWaitDecision(state, { ...wait, because: `${decided.because}; it waits: ${wait.because}` });
     }
@@ -141,25 +130,6 @@ function scheduleRepairs(
     if (!isStartOrFailover(action.step)) running.add(nodes);
     return placed;
   });
-}
-
-/**
- * Returns a reason to wait if a move that is not urgent would hang with two nodes locked. A guest that is down
- * never waits, because the fault may be that of one other guest or node.
- * Scenario: `a-drain-waits-for-hanging-storage-and-holds-up-no-failover`.
- */
-function findStorageWait(
-  instance: RepairInstance,
-  { step, target = instance.secondary }: RepairAction,
-  wouldHang: HangPredictor,
-): RepairWaitExplanation | undefined {
-  const canWait =
-    instance.adminState === 'up'
-      ? step === 'migrate' && !isGuestAbsent(instance.observed.state)
-      : step === 'migrate' || step === 'failover';
-  if (!canWait || !wouldHang(instance, target)) return undefined;
-
-  return { wait: 'storage', because: `access to ${nameStorage(instance, target)} seems to be slow` };
 }
 
 /** Whether a step creates disks on nodes that Ganeti's allocator normally chooses. */
@@ -344,26 +314,16 @@ function countRunning(
  * Makes one repair plan for the whole cluster. The result depends only on `facts` and on the repair IDs that
  * `newId` returns.
  */
-export function planRepairPass(
-  facts: RepairFacts,
-  newId: () => string,
-  hanging = findHangingStorage(facts),
-): RepairPlan {
+export function planRepairPass(facts: RepairFacts, newId: () => string): RepairPlan {
   const cases = decideCases(facts, newId);
-  const scheduled = scheduleRepairs(cases, facts, hanging);
-  const instances = cases.map(({ instance, policy, diagnosis, decided, jobs }, index): InstanceRepairPlan => {
+  const scheduled = scheduleRepairs(cases, facts);
+  const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstanceRepairPlan => {
     const decision = scheduled[index] ?? decided;
-    const plan = { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
-
-    const start = jobs.unfinished.get(instance.name)?.find(isOwnStartOrFailoverJob);
-    const hangingStorage = hanging.get(nameStorage(instance, start?.node));
-    const isWaitingForStorage = instance.observed.state.kind === 'busy' && hangingStorage !== undefined;
-    return isWaitingForStorage ? { ...plan, hangingStorage } : plan;
+    return { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
   });
 
   return {
     instances,
-    hanging,
     healthy: facts.instances.length - instances.length,
     // Expired `suspend` tags were set by the administrator. Check separately that we may remove them now.
     expired: isAllowed(facts.permissionContext, 'housekeeping') ? findExpiredSuspensions(facts) : [],
@@ -446,17 +406,13 @@ const MAX_TAG_ROUNDS = 4;
  * that no repair waits for a separate tag job. To find the step, the function plans again as if the tag
  * changes were already written.
  */
-export function planRepairsWithTagChanges(
-  facts: RepairFacts,
-  newId: () => string,
-  hanging?: HangingStorage,
-): RepairPlan {
-  const { result, unplannable } = planWithoutUnplannable(facts, (rest) => planAhead(rest, newId, hanging));
+export function planRepairsWithTagChanges(facts: RepairFacts, newId: () => string): RepairPlan {
+  const { result, unplannable } = planWithoutUnplannable(facts, (rest) => planAhead(rest, newId));
   return { ...result, instances: [...result.instances, ...unplannable] };
 }
 
-function planAhead(facts: RepairFacts, newId: () => string, hanging = findHangingStorage(facts)): RepairPlan {
-  const current = planRepairPass(facts, newId, hanging);
+function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
+  const current = planRepairPass(facts, newId);
 
   let ahead = current;
   let instances = facts.instances;
@@ -468,7 +424,7 @@ function planAhead(facts: RepairFacts, newId: () => string, hanging = findHangin
       const change = changes.get(instance.name);
       return change === undefined ? instance : { ...instance, tags: applyTagChange(instance.tags, change) };
     });
-    ahead = planRepairPass({ ...facts, instances }, newId, hanging);
+    ahead = planRepairPass({ ...facts, instances }, newId);
   }
 
   const aheadByName = new Map(ahead.instances.map((plan) => [plan.instance, plan]));

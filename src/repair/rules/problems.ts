@@ -74,8 +74,7 @@ export function describeInstanceProblemCause(plan: InstanceRepairPlan): string {
   return situation.includes(outcome) ? situation : `${situation}; ${outcome}`;
 }
 
-function describeSituation({ diagnosis, because, state, hangingStorage }: InstanceRepairPlan): string {
-  if (hangingStorage !== undefined) return `${diagnosis.because}; a start is slow on ${hangingStorage.name}`;
+function describeSituation({ diagnosis, because, state }: InstanceRepairPlan): string {
   if (diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear') return diagnosis.because;
 
   const isComplete = diagnosis.kind === 'healthy' || because.includes(diagnosis.because);
@@ -181,8 +180,8 @@ function chooseOverdueCode(
  * Whether the description of the instance's problem is free of confidential text. Tags, error messages and
  * the reason for a pause may all be confidential.
  */
-function isCausePublic({ state, diagnosis, subject, hangingStorage }: InstanceRepairPlan): boolean {
-  if (subject.failedStart?.status === 'failed' || hangingStorage !== undefined) return false;
+function isCausePublic({ state, diagnosis, subject }: InstanceRepairPlan): boolean {
+  if (subject.failedStart?.status === 'failed') return false;
   if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
 
   const quotesNodeError = diagnosis.rule === 'not-observed' || diagnosis.rule === 'node-silent';
@@ -210,7 +209,7 @@ function toInstanceCause(plan: InstanceRepairPlan, remedy: Remedy): string {
 
   // The diagnosis of a busy instance may contain a job ID, which would prevent grouping. Use the primary node
   // as the key instead.
-  const fault = observed.kind === 'busy' ? (plan.hangingStorage?.name ?? subject.primary) : diagnosis.because;
+  const fault = observed.kind === 'busy' ? subject.primary : diagnosis.because;
 
   // Group blocked instances regardless of their repair policy, because their messages do not mention it.
   const isOnlyBlocked = diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear';

@@ -1,6 +1,6 @@
 // Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
-import { hasAnsweredForInstance, hasSilentFile } from '../../ganeti/node-requirements.ts';
+import { hasSilentFile } from '../../ganeti/node-requirements.ts';
 import { isAbandonedCallError } from '../../ganeti/start-errors.ts';
 import { orderFailedTargets, type TargetFailure } from '../../placement/rules/next-target.ts';
 import type {
@@ -158,44 +158,6 @@ function mustRetryOnSameNode(failedStart: RepairJob | undefined): boolean {
   return isAbandonedCallError(failedStart?.error ?? '');
 }
 
-type DueAttempt = Extract<NextRepairAttempt, { kind: 'go' }>;
-
-/**
- * Turns a start that is due into a failover, if the instance's files do not answer on its primary node but do
- * on another. A start that hangs cannot be taken back, so this has to be decided beforehand.
- * Scenario: `a-guest-that-awaits-a-lease-leaves-a-node-whose-mount-hangs`.
- */
-export function divertStartFromSilentMount(
-  attempt: DueAttempt,
-  repair: RepairSoFar,
-  diagnosis: RepairableDiagnosis,
-  facts: RepairRetryFacts,
-): DueAttempt {
-  const { survey, nodes, instance } = facts;
-  const { name, primary } = instance;
-  if (survey === undefined || !hasSilentFile(survey, name, primary)) return attempt;
-
-  const mayFailOver =
-    diagnosis.escape?.kind === 'possible' &&
-    diagnosis.escape.step === 'failover' &&
-    explainWhyInstanceCannotMove(diagnosis, repair, facts) === undefined;
-  if (!mayFailOver) return attempt;
-
-  // The primary node could not close the disks, so the failover must not ask it to.
-  if (attempt.retry !== undefined) return { ...attempt, retry: { ...attempt.retry, isStuck: true } };
-
-  const hasFailedOn = (node: string): boolean =>
-    repair.jobs.some((job) => job.node === node && job.status === 'failed');
-  const avoided = [...nodes.keys()].filter(
-    (node) => hasFailedOn(node) || !hasAnsweredForInstance(survey, name, node),
-  );
-  return {
-    kind: 'go',
-    instead: { step: 'failover', because: `${diagnosis.because}, and its files do not answer there` },
-    retry: { tried: avoided, resting: avoided, isStuck: true, otherwise: 'start' },
-  };
-}
-
 /**
  * Whether the guest may have run on its primary node, and its files do not answer there. The node's kernel may
  * then still hold its last writes. It would send them when the mount returns, and damage the disk of a guest
@@ -331,7 +293,7 @@ function isStuck({ error = '' }: RepairJob): boolean {
 /**
  * Whether the last job may be retried without a backoff. This applies in two cases:
  * - A failover was lost in a failure of the master.
- * - A start or failover was canceled before it began, for example to avoid a locked node or hanging storage.
+ * - A start or failover was canceled before it began.
  *
  * If the same case keeps recurring, the result is false.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.

@@ -191,16 +191,6 @@ drill(
   },
 );
 
-/** Returns the queued jobs that the daemon has replaced to bypass a slow start, as it does on a busy machine. */
-async function listJobsReplacedForSlowStart(lab: Lab, master: string): Promise<readonly number[]> {
-  const { stdout } = await lab.exec(master, ['cat', '/var/lib/ganeti-ha/events.jsonl']);
-  const events = stdout
-    .split('\n')
-    .filter((line) => line.includes('a start is slow on'))
-    .map((line) => JSON.parse(line) as { readonly job: number; readonly done: boolean });
-  return events.filter(({ done }) => done).map(({ job }) => job);
-}
-
 const MIRRORED = ['data1', 'data2', 'data3', 'data4', 'data5', 'data6'];
 
 drill(
@@ -216,13 +206,11 @@ drill(
     await waitUntilSettled(lab, client, MIRRORED, 300_000);
     const jobs = (await lab.gntJobs(master)).filter(({ id }) => Number(id) > lastBefore);
     const moves = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
-    const replaced = await listJobsReplacedForSlowStart(lab, master);
     for (const name of MIRRORED) {
       const outcomes = moves
         .filter(({ summary }) => summary.includes(fullName(name)))
-        .map(({ id, status }) => (replaced.includes(Number(id)) ? 'replaced' : status));
-      // A job that was canceled after its first step is replaced by a start, which is no move.
-      assert.match(outcomes.join(' '), /^(replaced )*(replaced|success)$/, name);
+        .map(({ status }) => status);
+      assert.deepEqual(outcomes, ['success'], name);
     }
     assert.ok(
       moves.every(({ summary }) => summary.includes('SET_PARAMS')),

@@ -42,7 +42,7 @@ drill(
       await client.waitUntilHeard('db', { on: second, timeoutMs: RECOVERY_MS });
 
       assert.deepEqual(runsOn(lab, 'kernel'), []);
-      t.diagnostic(await waitForStatus(lab, /CRITICAL GNH\d+ kernel.*Ceph pool rbd/, RECOVERY_MS));
+      t.diagnostic(await waitForStatus(lab, /CRITICAL GNH433 kernel/, 2 * RECOVERY_MS));
     } finally {
       await runCeph(lab, ['osd', 'unpause']);
     }

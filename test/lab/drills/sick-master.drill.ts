@@ -107,14 +107,14 @@ drill('a master IP that vanishes is activated again, and rapi follows it', async
   return undefined;
 });
 
-drill('a slow hook after the offline job is named, and delays no failover', async ({ lab }) => {
+drill('a slow hook after the offline job is named and awaited', async ({ lab }) => {
   const { master, victim } = await addInstance(lab, 'web2');
   const hook = '/etc/ganeti/hooks/node-modify-post.d/slow';
   await putScript(lab, master, hook, '#!/bin/sh\nsleep 3600\n');
   await lab.kill(victim);
+  await waitForStatus(lab, master, new RegExp(`GNH346 .*${hook}`));
+  await lab.exec(master, `rm ${hook}; pkill -xf 'sleep 3600'`);
   await waitForRecovery(lab, 'web2', victim);
-  await waitForStatus(lab, master, new RegExp(`GNH417 .*${hook}`));
-  await lab.exec(master, ['pgrep', '--full', hook]);
   return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
 });
 

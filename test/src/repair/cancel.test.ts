@@ -7,7 +7,7 @@ import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { cancelObsoleteRepairJobs } from '../../../src/repair/cancel.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
-import { clusterOf, instance, job, NOW, NOW_MS, P, planned, withNode } from './small-cluster.ts';
+import { clusterOf, instance, job, withNode } from './small-cluster.ts';
 
 const WAITING = job(7, {
   status: 'unfinished',
@@ -42,7 +42,7 @@ async function cancelled(
     return answer();
   };
   const env: Env = { ...scopedMachine().env, log: (level, text) => void log.push(`${level}: ${text}`) };
-  await cancelObsoleteRepairJobs(call, env, { facts: given, plan: planned(given) }, true);
+  await cancelObsoleteRepairJobs(call, env, { facts: given });
   return { jobs, log: log.join('\n') };
 }
 
@@ -105,47 +105,5 @@ describe('a failover that waits in the job queue', () => {
     it(`is not cancelled if the node of the instance is ${state}`, async () => {
       assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, []);
     });
-  }
-});
-
-describe('a failover that is queued behind a start on other storage', () => {
-  const slow = { ...FAILOVER, id: 6, instances: ['shop'], untouched: false, runningSinceMs: NOW_MS - 10_000 };
-  const queued: RepairJob = { ...FAILOVER, isQueued: true };
-  const ALLOWED = `${P}failover`;
-  const PENDING = `${P}pending:failover:a:${NOW}:`;
-
-  /** Whether the job of web1, which has these tags, is canceled. */
-  async function isCanceled({ tags = [ALLOWED], selected = ['web1'], isUnattended = false, limit = 8 }) {
-    const facts = clusterOf(
-      [
-        instance('shop', { template: 'rbd', sharedStorage: 'a', tags: [ALLOWED] }),
-        instance('web1', { template: 'rbd', sharedStorage: 'b', tags }),
-      ],
-      { jobs: [slow, queued], limits: { cluster: limit, node: 2 } },
-    );
-    const whole = planned(facts);
-    const plan = {
-      ...whole,
-      instances: whole.instances.filter((entry) => selected.includes(entry.instance)),
-    };
-    const env = { ...scopedMachine().env, log: () => {} };
-    const events = await cancelObsoleteRepairJobs(async () => [true, ''], env, { facts, plan }, isUnattended);
-    return events.length > 0;
-  }
-
-  it('is cancelled if its instance gets a new job', async () => {
-    assert.equal(await isCanceled({}), true);
-    assert.equal(await isCanceled({ tags: [PENDING], isUnattended: true }), true);
-  });
-
-  const kept = {
-    'the command names another instance': { selected: ['shop'] },
-    'the command might exit during a backoff': { tags: [ALLOWED, PENDING] },
-    'the repair is suspended': { tags: [PENDING, `${P}suspend`], isUnattended: true },
-    'the policy was removed': { tags: [] },
-    'the limit is 0': { limit: 0 },
-  };
-  for (const [title, options] of Object.entries(kept)) {
-    it(`is kept if ${title}`, async () => assert.equal(await isCanceled(options), false));
   }
 });

@@ -8,19 +8,9 @@ import type { RepairFacts, RepairInstance, RepairJob, RepairPlan } from '../../.
 import { formatTargetNodeReason } from '../../../src/repair/rules/jobs.ts';
 import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
+import { capLimitsToJobSlots } from '../../../src/repair/tags.ts';
 import { JUST_OBSERVED, permissionContextWith } from '../permissions/contexts.ts';
-import {
-  clusterOf,
-  INSTANCE_STATES,
-  instance,
-  job,
-  NOW,
-  offliningBy,
-  P,
-  planned,
-  withNode,
-  withObserved,
-} from './small-cluster.ts';
+import { clusterOf, instance, job, NOW, offliningBy, P, planned, withNode } from './small-cluster.ts';
 
 const ALLOWED = `${P}failover`;
 const PENDING = `${P}pending:failover:abc:${NOW}:`;
@@ -103,7 +93,7 @@ async function submit(facts: RepairFacts, { plan, tagging, lostCall, ...options 
 describe('the order of repair jobs', () => {
   it('is: guests by priority, stopped instances, tags, and new mirrors', async () => {
     const { order } = await submit(clusterOf(ALL_KINDS));
-    assert.deepEqual(order, ['important', 'web 1', 'stopped 1 2', 'repaired', 'unmirrored 1 2 3']);
+    assert.deepEqual(order, ['important', 'web', 'stopped', 'repaired', 'unmirrored 1 2 3']);
   });
 
   it('ends at the first call that luxid does not answer', async () => {
@@ -115,7 +105,7 @@ describe('the order of repair jobs', () => {
   });
 
   it('lets the daemon submit nothing else while a guest waits for its job', async () => {
-    assert.deepEqual((await submit(clusterOf(ALL_KINDS), DAEMON)).order, ['important', 'web 1']);
+    assert.deepEqual((await submit(clusterOf(ALL_KINDS), DAEMON)).order, ['important', 'web']);
     assert.deepEqual(
       (await submit(clusterOf([WEB, STOPPED], { jobs: [unfinished(90, 'web')] }), DAEMON)).order,
       [],
@@ -137,8 +127,8 @@ describe('the order of repair jobs', () => {
     const orderWhileMarking = async (node: string) =>
       (await submit(facts, { beingMarkedOffline: [node] })).order;
 
-    assert.deepEqual(await orderWhileMarking('h5.lab.test'), ['web 40', 'stopped 40 1']);
-    assert.deepEqual(await orderWhileMarking('h1.lab.test'), ['web', 'stopped 40 1']);
+    assert.deepEqual(await orderWhileMarking('h5.lab.test'), ['web 40', 'stopped 40']);
+    assert.deepEqual(await orderWhileMarking('h1.lab.test'), ['web', 'stopped 40']);
   });
 
   it('is sent in calls of eight jobs', async () => {
@@ -147,9 +137,9 @@ describe('the order of repair jobs', () => {
 });
 
 describe('failovers in steps', () => {
-  it('wait only for higher priorities', async () => {
+  it('begin with the highest priority, and wait for no other job', async () => {
     const { order, opcodes } = await submit(inSteps([IMPORTANT, ...many(2), STOPPED]));
-    assert.deepEqual(order, ['important', 'web10 1', 'web11 1', 'stopped 1 2 3']);
+    assert.deepEqual(order, ['important', 'web10', 'web11', 'stopped']);
     assert.deepEqual(opcodes, [...Array(3).fill('TAGS_SET SET_PARAMS STARTUP'), 'TAGS_SET FAILOVER']);
   });
 
@@ -170,9 +160,8 @@ describe('a failover whose mirror is still connected to the dead node', () => {
     return { ...facts, instances: [connected, ...facts.instances] };
   };
 
-  it('holds up lower priorities for ten seconds, and stopped instances for longer', async () => {
-    assert.deepEqual((await submit(deadFor(9), DAEMON)).order, []);
-    assert.deepEqual((await submit(deadFor(10), DAEMON)).order, ['web']);
+  it('holds up stopped instances, but no guest that should run', async () => {
+    assert.deepEqual((await submit(deadFor(0), DAEMON)).order, ['web']);
     assert.deepEqual((await submit(deadFor(59, [STOPPED]), DAEMON)).order, []);
   });
 
@@ -185,78 +174,21 @@ describe('a failover whose mirror is still connected to the dead node', () => {
   });
 });
 
-describe('a start that hangs', () => {
-  const inPool = (guest: RepairInstance): RepairInstance => ({ ...guest, sharedStorage: 'Ceph' });
-  const hangingFor = (seconds: number) =>
-    unfinished(90, 'important', { runningSinceMs: (NOW - seconds) * 1_000 });
-  const submitBeside = (others: readonly RepairInstance[], ...jobs: RepairJob[]) =>
-    submit(inSteps([inPool(IMPORTANT), ...others], 8, jobs));
-
-  it('is bypassed after ten seconds by guests and new mirrors on other storage', async () => {
-    assert.deepEqual((await submitBeside([WEB], hangingFor(9))).order, ['web 90']);
-    assert.deepEqual((await submitBeside([WEB, UNMIRRORED], hangingFor(10))).order, ['web', 'unmirrored 1']);
+describe('the rate limits of a failover', () => {
+  it('are those of its disk template, so that hanging storage holds up no other kind', async () => {
+    const onCeph = instance('shop', { template: 'rbd', tags: [ALLOWED] });
+    const { jobs } = await submit(inSteps([WEB, onCeph], 8));
+    const limits = jobs.map(
+      (ops) => /"rate-limit:8:gnt-ha failovers on (\w+)"/.exec(JSON.stringify(ops))?.[1],
+    );
+    assert.deepEqual(limits, ['rbd', 'drbd']);
   });
 
-  it('is awaited while other starts on its storage succeed', async () => {
-    const success = unfinished(91, 'fine', { status: 'success', endedMs: NOW * 1_000 });
-    const fine = inPool(down('fine', { primary: 'h4.lab.test' }));
-    assert.deepEqual((await submitBeside([WEB, fine], hangingFor(30), success)).order, ['web 90']);
-  });
-
-  it('shares its rate limits only with its own storage, whose new jobs are bypassed too', async () => {
-    const next = inPool(down('next', { tags: [ALLOWED, 'ocf:repair:priority:70'] }));
-    const { order, jobs } = await submitBeside([next, WEB], hangingFor(10));
-    assert.deepEqual(order, ['next 90', 'web']);
-    assert.match(JSON.stringify(jobs[0]), /"rate-limit:8:gnt-ha failovers"/);
-    assert.match(JSON.stringify(jobs[1]), /"rate-limit:4:gnt-ha failovers past Ceph"/);
-  });
-
-  it('keeps the failover of a stopped instance on its storage from locking nodes', async () => {
-    const old = inPool({ ...IMPORTANT, tags: [ALLOWED, `${P}pending:failover:x:${NOW - 600}:90`] });
-    const facts = inSteps([old, inPool(STOPPED)], 8, [hangingFor(600)]);
-    assert.deepEqual((await submit(facts, DAEMON)).opcodes, ['TAGS_SET']);
-  });
-
-  const onCeph = (name: string, given: Partial<RepairInstance>) =>
-    inPool(instance(name, { template: 'rbd', tags: [ALLOWED, PENDING], ...given }));
-
-  it('holds back a migration for five minutes after it has timed out', async () => {
-    const opcodesAfter = async (seconds: number) => {
-      const failedStart = job(90, {
-        error: 'Error 28: Operation timed out',
-        endedMs: (NOW - seconds) * 1_000,
-      });
-      const guests = [onCeph('shop', { tags: [], failedStart }), onCeph('web', { primary: 'h2.lab.test' })];
-      return String((await submit(inSteps(guests))).opcodes);
-    };
-    assert.doesNotMatch(await opcodesAfter(299), /MIGRATE/);
-    assert.match(await opcodesAfter(300), /MIGRATE/);
-  });
-
-  it('makes a retry between living nodes on its storage run in steps', async () => {
-    const primary = 'h4.lab.test';
-    const failedStart = unfinished(80, 'web', {
-      status: 'failed',
-      repair: 'abc',
-      step: 'start',
-      node: primary,
-      endedMs: NOW * 1_000,
-    });
-    const opcodesAfter = async (seconds: number) => {
-      const guests = [inPool(IMPORTANT), onCeph('web', { primary, failedStart })];
-      const facts = inSteps(guests, 8, [failedStart, hangingFor(seconds)]);
-      return String(
-        (await submit(withObserved(facts, { state: INSTANCE_STATES.down, mirror: 'none' }))).opcodes,
-      );
-    };
-    assert.match(await opcodesAfter(9), /FAILOVER$/);
-    assert.match(await opcodesAfter(10), /SET_PARAMS STARTUP$/);
-  });
-
-  it('puts the failovers on its storage last if the site has failover hooks', async () => {
-    const next = inPool(down('next', { tags: [ALLOWED, 'ocf:repair:priority:70'] }));
-    const facts = clusterOf([inPool(IMPORTANT), next, WEB], { jobs: [hangingFor(10)] });
-    assert.deepEqual((await submit(facts)).order, ['web', 'next 1']);
+  it("leave two of Ganeti's job slots free, however many templates hang", () => {
+    const limits = [1, 2, 3, 5].map(
+      (count) => capLimitsToJobSlots({ cluster: 8, node: 2 }, 20, count).cluster,
+    );
+    assert.deepEqual(limits, [8, 8, 6, 3]);
   });
 });
 
@@ -278,7 +210,7 @@ describe('the tags of a repair step', () => {
   it('stop only their own job if they cannot be written', async () => {
     const facts = clusterOf([WEB, down('web2'), STOPPED]);
     const { order, results } = await submit(facts, { failing });
-    assert.deepEqual(order, ['web2', 'stopped 1']);
+    assert.deepEqual(order, ['web2', 'stopped']);
     assert.deepEqual(results[1], {
       on: { object: 'instance', name: 'web' },
       step: 'failover',

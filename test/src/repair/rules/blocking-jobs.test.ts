@@ -14,14 +14,11 @@ import type {
   SubmittedRepairJob,
 } from '../../../../src/repair/facts.ts';
 import {
-  canFailOverToOtherNode,
   collectRecoveryJobs,
   describeBlockingJob,
   describeSlowHook,
   EXPORT_OPCODE,
-  findNodeSetOfflineByJob,
   hasUninterruptibleExport,
-  isFailoverInPostHooks,
   isRecoveryStalled,
   type JobQueueFacts,
   listBlockingJobs,
@@ -151,68 +148,6 @@ test('a local export lasts if a tag keeps it, or if it changes data', () => {
 
 const FAILOVER = { OP_ID: 'OP_INSTANCE_FAILOVER', instance_name: 'web1', target_node: 'h3' };
 const OURS = { ...FAILOVER, reason: [[formatRepairReasonTrailSource('a'), '', 0]] };
-
-test('only our own failover that waits for single nodes can choose another target', () => {
-  for (const [op, names, expected] of [
-    [OURS, ['node/h3', 'node-res/h3'], true],
-    [OURS, ['node/h3', 'instance/web1'], false],
-    [OURS, ['node/[lockset]'], false],
-    [OURS, [], false],
-    [FAILOVER, ['node/h3'], false],
-    [{ ...OURS, target_node: undefined }, ['node/h3'], false],
-  ] as const) {
-    const own = { ...job(9, 'waiting'), ops: [{ OP_ID: 'OP_TAGS_SET' }, op] };
-    const locks = names.map((name) => ({ name, owners: [1], waiting: [9] }));
-    assert.equal(
-      canFailOverToOtherNode(own, job(1, 'running'), { ...QUEUE, locks }),
-      expected,
-      JSON.stringify([op, names]),
-    );
-  }
-});
-
-test('only hooks are left of our own failover if its guest runs on another node', () => {
-  const isLeft = (
-    own: UnfinishedJobWithOpcodes,
-    source?: string,
-    given: Partial<RepairInstance> = {},
-  ): boolean => {
-    const instances = [instance('other'), instance('web1', { primary: 'h3.lab.test', ...given })];
-    return isFailoverInPostHooks(
-      own,
-      clusterOf(instances),
-      new Map(source === undefined ? [] : [[9, source]]),
-    );
-  };
-  const running = job(9, 'running', OURS);
-  assert.ok(isLeft(running, 'h1'));
-  const others = [
-    job(9, 'waiting', OURS),
-    job(9, 'running', FAILOVER),
-    job(9, 'running', { ...OURS, OP_ID: 'OP_INSTANCE_MOVE' }),
-    { ...running, ops: [OURS, FAILOVER] },
-  ];
-  for (const other of others) assert.ok(!isLeft(other, 'h1'), JSON.stringify(other));
-  assert.ok(!isLeft(running) && !isLeft(running, 'h3.lab.test'));
-  assert.ok(!isLeft(running, 'h1', { adminState: 'down' }) && !isLeft(running, 'h1', { name: 'gone' }));
-});
-
-test('only our own offline job is ended for its hooks, and only when the node is dead and those are post hooks', () => {
-  const target = 'h1.lab.test';
-  const hook = { path: 'slow', isPost: true, opId: 'OP_NODE_SET_PARAMS', target, ageMs: 9_000 };
-  const op = { OP_ID: hook.opId, offline: true, reason: [['ocf:ganeti:ganeti-node', 'fenced', 0]] };
-  const facts = clusterOf([]);
-  const find = (running: Opcode | undefined, given = hook, known = facts) =>
-    findNodeSetOfflineByJob({ ...job(1, 'running'), running }, given, known);
-  assert.equal(find(op), target);
-  for (const other of [undefined, { ...op, reason: [] }, { ...op, offline: false }]) {
-    assert.equal(find(other), undefined, JSON.stringify(other));
-  }
-  assert.equal(find(op, { ...hook, isPost: false }), undefined);
-  for (const name of ['h3.lab.test', 'gone']) assert.equal(find(op, { ...hook, target: name }), undefined);
-  const notYet = new Map([...facts.nodes].map(([name, node]) => [name, { ...node, offlineBy: 1 }]));
-  assert.equal(find(op, hook, { ...facts, nodes: notYet }), undefined);
-});
 
 test('the problem of a slow hook names the hook, its job and the instances that wait', () => {
   const hook = { path: '/slow', isPost: false, opId: FAILOVER.OP_ID, target: 'web1', ageMs: 20_000 };

@@ -24,9 +24,9 @@ function sideBySide(
   const ofInstances = new Map(instances.map(({ name }) => [name, ['/br0']]));
   const answers = new Map(answer === null ? [] : [[action.target, answer]]);
   const survey = { needs: { ofInstances, preallocating: new Set<string>() }, answers };
-  return orderStartsAndFailovers(steps, { ...facts, survey }).flatMap(({ inSteps }) =>
-    inSteps.map((step) => step.instance.name),
-  );
+  return orderStartsAndFailovers(steps, { ...facts, survey }, true)
+    .filter(({ isInSteps }) => isInSteps)
+    .map((step) => step.instance.name);
 }
 
 it('each guest of a dead node fails over in steps, even a single one', () => {
@@ -63,7 +63,7 @@ it('within one priority, instances on shared storage do not wait behind those on
     instance: moved,
     action: { step: 'failover', target: undefined } as const,
   }));
-  const plain = orderStartsAndFailovers(steps, clusterOf(instances)).flatMap((priority) => priority.plain);
+  const plain = orderStartsAndFailovers(steps, clusterOf(instances), true);
   assert.deepEqual(
     plain.map((step) => step.instance.name),
     ['web', 'db'],

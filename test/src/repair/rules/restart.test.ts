@@ -8,7 +8,6 @@ import {
   type RepairInstance,
   type RepairJob,
 } from '../../../../src/repair/facts.ts';
-import { orderStartsAndFailovers } from '../../../../src/repair/rules/failover-order.ts';
 import { explainObsoleteRepairJob } from '../../../../src/repair/rules/jobs.ts';
 import { listInstanceProblems } from '../../../../src/repair/rules/problems.ts';
 import { permissionContextWith } from '../../permissions/contexts.ts';
@@ -311,19 +310,6 @@ it('a move that waits is cancelled if the instance runs again, or somebody has s
   assert.equal(why({ observed: { ...DOWN, state: INSTANCE_STATES.busy } }), undefined);
   assert.equal(why({ observed: { ...DOWN, state: INSTANCE_STATES.running } }), 'it runs again');
   assert.equal(why({ adminState: 'down' }), 'somebody has stopped it');
-});
-
-it('a start waits for the job of a higher priority from an earlier pass, but not if that repair is old', () => {
-  const after = (priority: number, ageSeconds: number): readonly number[] | undefined => {
-    const tags = [`ocf:repair:priority:${priority}`, `${P}pending:failover:a:${NOW - ageSeconds}:`];
-    const jobs = [job(7, { status: 'unfinished', repair: 'a', step: 'failover' })];
-    const step = { instance: instance('web2'), action: { step: 'start', target: undefined } } as const;
-    return orderStartsAndFailovers(
-      [step],
-      clusterOf([instance('web1', { tags }), step.instance], { jobs }),
-    )[0]?.after;
-  };
-  assert.deepEqual([after(80, 119), after(80, 120), after(50, 1)], [[7], [], []]);
 });
 
 describe('a repair whose starts have failed for minutes', () => {
