@@ -4,7 +4,6 @@ import project from '../package.json' with { type: 'json' };
 import { createRealEnv } from '../src/env/real.ts';
 import { toAsciiJson } from '../src/ganeti/json.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
-import { storeAndReturnFaultReports } from '../src/incidents/report-store.ts';
 import { handleGuestsHookRequest } from '../src/instances/node-hook.ts';
 
 /** Runs the task that the first argument names, and prints the answer that noded returns to the master. */
@@ -17,8 +16,6 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       return printJson(await diagnoseNode(env));
     case 'repair':
       return printJson(await repairNode(env));
-    case 'reports':
-      return printJson(storeAndReturnFaultReports(env));
     case 'guests':
       return printAnswer(await handleGuestsHookRequest(env));
     case 'check': {
@@ -38,7 +35,7 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     }
     default:
       process.stderr.write(
-        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|reports|guests|check|logbook|shun}; nothing was done\n',
+        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|guests|check|logbook|shun}; nothing was done\n',
       );
       process.exitCode = 64;
   }

@@ -17,7 +17,7 @@ import type { Problem } from '../problems/problem.ts';
 import { fillRemedyPlaceholders } from '../problems/problem.ts';
 import { advise, formatRemedyForTerminal, formatRemedyLines } from '../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairInstance } from '../repair/facts.ts';
-import { planRepairsWithTagChanges } from '../repair/rules/plan.ts';
+import { planRepairPass } from '../repair/rules/plan.ts';
 import {
   describeInstanceProblemCause,
   findRepairObstacle,
@@ -40,9 +40,7 @@ export function explainInstance(name: string, facts: WhyCommandFacts): Explanati
   const instance = repairs?.instances.find((found) => found.name === name);
   if (repairs === undefined || instance === undefined) return explainWithoutMaster(name, facts);
 
-  const instancePlan = planRepairsWithTagChanges(repairs, () => 'ID').instances.find(
-    (found) => found.instance === name,
-  );
+  const instancePlan = planRepairPass(repairs, () => 'ID').instances.find((found) => found.instance === name);
   const repair = instancePlan && toInstanceRepairView(instancePlan, repairs);
   const outer = instancePlan && findOuterCause(instance, instancePlan, facts);
   const problems = outer === undefined ? findCauses(instance, instancePlan, facts) : [outer];

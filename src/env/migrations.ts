@@ -28,3 +28,13 @@ export function migrateDrbdProperties(older: unknown): object {
   });
   return Object.fromEntries(migrated);
 }
+
+/**
+ * Converts the two instance tags of a maintenance that version 0.2.0 has begun. The tag `at` counts as the second
+ * node that the instance has left, so that it is removed together with `home`.
+ */
+export function migrateDepartureTag(tag: string): string {
+  return tag
+    .replace(/^ocf:maintenance:home:/, 'ocf:repair:from:0:')
+    .replace(/^ocf:maintenance:at:/, 'ocf:repair:from:999:at-');
+}

@@ -1,16 +1,12 @@
-// Replicates the fault reports of incidents to all master candidates, because an evacuated node is switched
-// off and can no longer be asked.
+// Stores the fault reports of incidents. They travel to all master candidates with the logbook, because an
+// evacuated node is switched off and can no longer be asked.
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 import { INCIDENT_REPORTS_FILE } from '../env/paths.ts';
-import { runHookOn } from '../ganeti/hooks.ts';
-import { asList, asRecord, parseAs, parseJson, toAsciiJson } from '../ganeti/json.ts';
+import { asList, asRecord, parseAs, toAsciiJson } from '../ganeti/json.ts';
 import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
 import { type PersistentFile, readPersistentFile, replacePersistentFile } from '../state/state-file.ts';
-
-/** The name of the node hook through which the reports are exchanged. */
-export const FAULT_REPORTS_HOOK_NAME = 'maintd-reports';
 
 const KEPT_REPORT = v.object({
   uuid: v.string(),
@@ -29,8 +25,6 @@ export type StoredFaultReport = v.InferOutput<typeof KEPT_REPORT>;
 
 /** The maximum JSON length of all reports. They travel in one environment variable, which holds 128 KiB. */
 const MAX_LENGTH = 96_000;
-
-const TIMEOUT_MS = 10_000;
 
 /** Parses a list of reports, and skips those that only a newer version can read. */
 function listReports(content: unknown): readonly StoredFaultReport[] {
@@ -69,27 +63,20 @@ function store(
   return kept;
 }
 
-/** Implements the hook on a master candidate: stores the master's reports, and returns all stored reports. */
-export function storeAndReturnFaultReports(env: Pick<Env, 'files' | 'vars'>): readonly StoredFaultReport[] {
-  return store(env, listReports(parseJson(env.vars.GANETI_MAINTD_REPORTS)));
-}
-
-/** The master's store of fault reports. Exchanges go both ways, so the master gets reports that it missed. */
+/** A process's copy of this node's fault reports, which writes each change through to the file. */
 export class FaultReportStore {
   kept: readonly StoredFaultReport[];
-  /** A counter that increases whenever a candidate supplies a report that was missing here. */
+  /** The number of changes since the reports were loaded. */
   changes = 0;
-  readonly #env: Env;
-  /** The JSON that was last sent to each candidate, by address. */
-  readonly #sent = new Map<string, string>();
+  readonly #env: Pick<Env, 'files'>;
 
-  constructor(env: Env) {
+  constructor(env: Pick<Env, 'files'>) {
     this.#env = env;
     this.kept = store(env, []);
   }
 
   /** Stores the reports that are new or have changed. */
-  add(reports: readonly Omit<StoredFaultReport, 'atMs'>[]): void {
+  add(reports: readonly Omit<StoredFaultReport, 'atMs'>[], nowMs: number): void {
     const changed: StoredFaultReport[] = [];
     for (const { uuid, script, action, original } of reports) {
       const old = this.kept.find((report) => report.uuid === uuid);
@@ -97,33 +84,17 @@ export class FaultReportStore {
 
       // Give the report a later timestamp than the one it replaces, even if an earlier master's clock was
       // ahead, because merging keeps the later report.
-      const atMs = Math.max(this.#env.clock.now(), (old?.atMs ?? 0) + 1);
+      const atMs = Math.max(nowMs, (old?.atMs ?? 0) + 1);
       changed.push({ uuid, script, action, original, atMs });
     }
 
-    this.kept = store(this.#env, [...changed, ...this.kept]);
+    this.merge(changed);
   }
 
-  /**
-   * Exchanges the reports with one candidate, unless it has already received the current ones.
-   *
-   * @returns Whether the candidate has all reports. After a failure, the next call tries again.
-   */
-  async exchangeWith(address: string): Promise<boolean> {
-    const text = toAsciiJson(this.kept);
-    if (this.#sent.get(address) === text) return true;
-
-    const vars = { GANETI_MAINTD_REPORTS: text };
-    const answer = await runHookOn(
-      { env: this.#env, address, timeoutMs: TIMEOUT_MS },
-      FAULT_REPORTS_HOOK_NAME,
-      vars,
-    );
-    if (answer.kind === 'failed') return false;
-
-    this.#sent.set(address, text);
-    this.kept = store(this.#env, [...this.kept, ...listReports(parseJson(answer.value))]);
-    if (toAsciiJson(this.kept) !== text) this.changes += 1;
-    return true;
+  /** Adds the reports that another candidate has sent. */
+  merge(reports: unknown): void {
+    const before = toAsciiJson(this.kept);
+    this.kept = store(this.#env, [...this.kept, ...listReports(reports)]);
+    if (toAsciiJson(this.kept) !== before) this.changes += 1;
   }
 }

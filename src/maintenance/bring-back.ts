@@ -1,21 +1,24 @@
 // The loop of `gnt-ha readmit --bring-back` and `--remove-old-volumes`: observes, takes the next step, and
 // prints it.
 
-import { observeClusterForCli } from '../cluster/observe.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { formatTruncatedList } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import type { InstancesSnapshot } from '../instances/observe.ts';
 import { removeVolume } from '../permissions/nodes.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import type { PlacementFacts } from '../placement/facts.ts';
-import { loadJobs } from '../repair/load-jobs.ts';
 import { logEvents } from '../repair/log.ts';
 import { listTagsObsoleteOnReturnToNode } from '../state/former-node-tags.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { moveInstances } from './moves.ts';
+import {
+  findWhyNodeIsUnavailable,
+  loadPlannedWorkInputs,
+  observeMigrationTargets,
+  type PlannedWorkInputs,
+} from './observe.ts';
 import {
   describeFailbackStep,
   type FailbackInstance,
@@ -32,12 +35,6 @@ import {
   repeatUntilDone,
   runMaintenanceStepOnMaster,
 } from './session.ts';
-import {
-  findWhyNodeIsUnavailable,
-  observeGuests,
-  observeMigrationTargets,
-  toInstanceMaintenanceFacts,
-} from './steps.ts';
 
 /**
  * The operations that this run of `gnt-ha readmit` has tried on each instance. The history keeps the command
@@ -196,57 +193,41 @@ function showSteps({ io, node }: NodeMaintenanceSession, plans: readonly Instanc
 
 /** Observes the node, and the instances that have left it because of a failure. Throws LuxiError. */
 async function observeReturn(call: LuxiCall, session: NodeMaintenanceSession): Promise<ReturnSnapshot> {
-  const { env, ssconf, node } = session;
-  const cluster = await observeClusterForCli(env, ssconf.nodeList);
-  const snapshot = await observeGuests(call, env, ssconf, cluster);
-  const entry = snapshot.cluster.nodes.find(({ name }) => name === node);
-  const group = entry?.group ?? '';
-  const instances = await observeReturningInstances(session, snapshot, group);
+  const { env, node } = session;
+  const inputs = await loadPlannedWorkInputs(call, session);
+  const entry = inputs.instancesSnapshot.cluster.nodes.find(({ name }) => name === node);
+  const instances = await observeReturningInstances(session, inputs);
 
-  const { dueTags } = await loadJobs(call, env, snapshot);
-  const hasUnrecordedFailovers = [...dueTags.values()].some(
-    (tags) => listTagsObsoleteOnReturnToNode(tags, node).length > 0,
+  const departed = inputs.facts.instances.filter(
+    ({ tags }) => listTagsObsoleteOnReturnToNode(tags, node).length > 0,
   );
+  const hasUnrecordedFailovers = departed.some(({ writtenTags }) => writtenTags !== undefined);
   const isKeptEmpty = entry?.drained === true || isInMaintenance(entry?.tags);
-
-  const departed = snapshot.cluster.instances
-    .filter(({ tags }) => listTagsObsoleteOnReturnToNode(tags, node).length > 0)
-    .map(({ name }) => name);
   const places = await observeMigrationTargets(
-    call,
     env,
-    { snapshot, cluster },
-    { name: node, group },
-    departed,
+    inputs,
+    node,
+    departed.map(({ name }) => name),
   );
 
-  const refusal = await findReturnRefusal(session, cluster, { hasUnrecordedFailovers, isKeptEmpty });
+  const refusal = await findReturnRefusal(session, inputs.cluster, { hasUnrecordedFailovers, isKeptEmpty });
   return { node, instances, places, isOffline: entry?.offline === true, refusal };
 }
 
-/** Returns all instances, each with the state of its mirror and its leftover volumes on the node. */
+/** Returns all instances, each with its leftover volumes on the node. */
 async function observeReturningInstances(
   { env, ssconf, node }: NodeMaintenanceSession,
-  snapshot: InstancesSnapshot,
-  group: string,
+  { facts: { nodes }, instances }: PlannedWorkInputs,
 ): Promise<readonly FailbackInstance[]> {
   const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
-  const leftovers = search.kind === 'ok' ? search.value : [];
-  const volumesByInstance = new Map(leftovers.map(({ instance, volumes }) => [instance, volumes]));
+  const volumesByInstance = new Map(search.value?.map(({ instance, volumes }) => [instance, volumes]));
 
-  const { nodes, instances } = snapshot.cluster;
-  const groupMembers = new Set(nodes.filter((other) => other.group === group).map(({ name }) => name));
-
-  return instances.map((entry) => {
-    const instance = toInstanceMaintenanceFacts(entry, snapshot);
-    const observed = snapshot.instances.get(entry.name);
+  return instances.map((instance) => {
     const areVolumesKnown = search.kind === 'ok' || instance.storage === 'shared';
     return {
       ...instance,
-      mirror: observed?.mirror ?? 'unknown',
-      givenUp: observed?.givenUp,
-      isInGroup: groupMembers.has(entry.primary),
-      oldVolumes: areVolumesKnown ? (volumesByInstance.get(entry.name) ?? []) : undefined,
+      isInGroup: nodes.get(instance.primary)?.group === nodes.get(node)?.group,
+      oldVolumes: areVolumesKnown ? (volumesByInstance.get(instance.name) ?? []) : undefined,
     };
   });
 }

@@ -10,6 +10,7 @@ import { logEvents } from '../repair/log.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { askCephAboutNode, CephWait } from './ceph.ts';
 import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
+import { collectMaintenanceFacts } from './observe.ts';
 import { CEPH_STEADY_MS } from './rules/ceph.ts';
 import type { InstanceMove, MaintenanceFacts, MoveResult } from './rules/facts.ts';
 import { listMigrationRequests } from './rules/moves.ts';
@@ -24,7 +25,7 @@ import {
   runMaintenanceStepOnMaster,
   withLocalLuxid,
 } from './session.ts';
-import { applyNodeMaintenanceStep, collectMaintenanceFacts } from './steps.ts';
+import { applyNodeMaintenanceStep } from './steps.ts';
 
 /** Whether the maintenance begins or ends. */
 type Direction = 'on' | 'off';

@@ -7,6 +7,7 @@ import { isolateInstance } from '../ganeti/isolate.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
+  changeTags,
   failover,
   ignoringInstancePolicy,
   type JobReason,
@@ -25,6 +26,7 @@ import type { InstancesSnapshot } from '../instances/observe.ts';
 import { describeInstanceState } from '../instances/rules/health.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/log.ts';
+import { findInstanceState, observeGuests } from './observe.ts';
 import type { InstanceMove } from './rules/facts.ts';
 import { formatInstanceMovedTag, formatInstanceStoppedTag } from './rules/tags.ts';
 import {
@@ -33,7 +35,6 @@ import {
   observeMaintenancePermissions,
   waitForAnyJobToEnd,
 } from './session.ts';
-import { findInstanceState, observeGuests } from './steps.ts';
 
 /**
  * Submits one job for each instance, and waits for all. Returns the result of each instance. Throws
@@ -142,18 +143,17 @@ function buildJob(
   { node, options }: NodeMaintenanceSession,
   why: JobReason,
 ): readonly Opcode[] {
-  const { instance, kind, set, remove } = move;
+  const { instance, kind, remove, isDeparture } = move;
   const subject = { kind: 'instance', name: instance } as const;
   const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
   const ops: Opcode[] = [];
 
   // Set the tags that name the instance's original node before moving it away, and remove them only after
   // moving it back. If a job fails halfway, the tags thus still say where the instance belongs.
-  const isDeparture = set.length > 0;
   if (isDeparture) {
     const nodeTags = [formatInstanceMovedTag(instance)];
     if (kind === 'stop') nodeTags.push(formatInstanceStoppedTag(instance));
-    ops.push(setTags({ kind: 'node', name: node }, nodeTags, why), setTags(subject, set, why), ...untag);
+    ops.push(setTags({ kind: 'node', name: node }, nodeTags, why), ...changeTags(subject, move, why));
   }
 
   if (move.connects) ops.push(activateDisks(instance, why));

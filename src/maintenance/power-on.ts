@@ -3,8 +3,8 @@
 import { observePermissionContext } from '../cluster/permission-context.ts';
 import type { Attempt } from '../env/attempt.ts';
 import { restorePower } from '../permissions/power.ts';
+import { findWhyNodeIsUnavailable } from './observe.ts';
 import { type NodeMaintenanceSession, waitFor } from './session.ts';
-import { findWhyNodeIsUnavailable } from './steps.ts';
 
 const BOOT_TIMEOUT_MS = 25 * 60_000;
 

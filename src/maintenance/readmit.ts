@@ -19,6 +19,7 @@ import { waitForBootingNode } from './booting.ts';
 import { failBackInstancesToNode } from './bring-back.ts';
 import { closeNodeIncidents } from './end-incidents.ts';
 import { runMaintenance } from './maintain.ts';
+import { collectMaintenanceFacts } from './observe.ts';
 import { setNodeOnline } from './online.ts';
 import { switchNodeOn, waitForBootAfterPowerOn } from './power-on.ts';
 import { decideLeaveMaintenance } from './rules/steps.ts';
@@ -30,7 +31,7 @@ import {
   waitFor,
   withMaintenanceLock,
 } from './session.ts';
-import { applyNodeMaintenanceStep, collectMaintenanceFacts } from './steps.ts';
+import { applyNodeMaintenanceStep } from './steps.ts';
 
 type ReadmitStep = () => Promise<Attempt>;
 

@@ -13,6 +13,7 @@ import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { CephWait, findCephObstacle } from './ceph.ts';
 import { checkNodeCanBeEmptied, runMaintenance } from './maintain.ts';
+import { findWhyNodeIsUnavailable, queryResyncProgress } from './observe.ts';
 import {
   chooseNextNode,
   findRollingMaintenanceDoneTags,
@@ -32,7 +33,6 @@ import {
   runJobOnMaster,
   runMaintenanceStepOnMaster,
 } from './session.ts';
-import { findWhyNodeIsUnavailable, queryResyncProgress } from './steps.ts';
 
 /** The part of a rolling maintenance that concerns one node. */
 interface RollingTurn extends NodeMaintenanceSession {

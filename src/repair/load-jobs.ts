@@ -50,6 +50,8 @@ const STEP_BY_OPCODE: Readonly<Record<string, RepairStepKind>> = {
 export interface LoadedJobs {
   /** The unfinished jobs, and all jobs of pending repairs. */
   readonly jobs: readonly RepairJob[];
+  /** The jobs in the queue that start, move or rebuild each instance, whoever has submitted them. */
+  readonly stepJobs: ReadonlyMap<string, readonly RepairJob[]>;
   /**
    * For each instance with a tag change that is still to be written, all the tags that it will have after
    * that change.
@@ -123,7 +125,7 @@ export async function loadJobs(
   const all = [...repairJobs, ...listed.jobs, ...snapshot.jobs.map(toRepairJob)];
   const unique = new Map(all.map((job) => [job.id, job]));
   const gone = listed.gone.filter((id) => !tagJobs.includes(id)).map(createGoneJob);
-  return { jobs: [...unique.values(), ...gone], dueTags, errors };
+  return { jobs: [...unique.values(), ...gone], stepJobs: stepsByInstance, dueTags, errors };
 }
 
 /**

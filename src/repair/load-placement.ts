@@ -10,7 +10,7 @@ import type { RepairFacts, RepairPlan } from './facts.ts';
 import type { RepairInputs, RepairSnapshot } from './load.ts';
 import { isOwnStartOrFailoverJob } from './rules/jobs.ts';
 import { toPlacementFacts } from './rules/placement-requests.ts';
-import { listPlacementRequests, needsNodeCapacityQuery, planRepairsWithTagChanges } from './rules/plan.ts';
+import { listPlacementRequests, needsNodeCapacityQuery, planRepairPass } from './rules/plan.ts';
 
 /** The timeout for the query of Ganeti's locks. Without an answer, no node counts as locked. */
 const LOCKS_TIMEOUT_MS = 3_000;
@@ -35,7 +35,7 @@ export async function planRepairsWithPlacement(
   input: PlanningInput,
 ): Promise<Pick<RepairSnapshot, 'facts' | 'plan' | 'hailProblem'>> {
   const newId = (): string => env.host.uuid();
-  const draft = planRepairsWithTagChanges(input.facts, newId);
+  const draft = planRepairPass(input.facts, newId);
   if (!needsNodeCapacityQuery(draft)) return { facts: input.facts, plan: draft };
 
   const [withResources, nodes] = await Promise.all([
@@ -45,7 +45,7 @@ export async function planRepairsWithPlacement(
   const { advice, problem } = await askHailForRepairTargetNodes(env, { ...withResources, nodes });
 
   const facts = { ...withResources, nodes, advice };
-  return { facts, plan: planRepairsWithTagChanges(facts, newId), hailProblem: problem };
+  return { facts, plan: planRepairPass(facts, newId), hailProblem: problem };
 }
 
 /**

@@ -197,7 +197,7 @@ export class LogbookSyncTask implements PeriodicTask {
   }
 
   get #version(): CopyVersion {
-    return [this.#logbook.changes, this.#failures.cluster?.ring];
+    return [this.#logbook.changes + this.#logbook.faultReports.changes, this.#failures.cluster?.ring];
   }
 
   isDue(): boolean {

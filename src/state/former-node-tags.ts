@@ -1,6 +1,7 @@
-// The instance tags that record which nodes an instance had to leave in a repair, and which volumes remain
+// The instance tags that record which nodes an instance had to leave in a repair or a maintenance, and which volumes remain
 // there. `gnt-ha readmit` reads these tags when such a node returns.
 
+import { migrateDepartureTag } from '../env/migrations.ts';
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 
 /**
@@ -35,9 +36,10 @@ interface DepartureTag {
 function readDepartures(tags: readonly string[]): DepartureTag[] {
   const departures: DepartureTag[] = [];
   for (const tag of tags) {
-    if (!tag.startsWith(FROM_PREFIX)) continue;
+    const current = migrateDepartureTag(tag);
+    if (!current.startsWith(FROM_PREFIX)) continue;
 
-    const number = /^(\d{1,6}):./.exec(tag.slice(FROM_PREFIX.length))?.[1];
+    const number = /^(\d{1,6}):./.exec(current.slice(FROM_PREFIX.length))?.[1];
     if (number !== undefined) departures.push({ tag, number: Number(number) });
   }
   return departures.sort((left, right) => left.number - right.number);
@@ -59,7 +61,9 @@ function formatFrom(number: number, node: string): string {
  */
 export function listTagsObsoleteOnReturnToNode(tags: readonly string[], node: string): readonly string[] {
   const departures = readDepartures(tags);
-  const first = departures.findIndex(({ tag, number }) => tag === formatFrom(number, node));
+  const first = departures.findIndex(
+    ({ tag, number }) => migrateDepartureTag(tag) === formatFrom(number, node),
+  );
   return first === -1 ? [] : departures.slice(first).map(({ tag }) => tag);
 }
 

@@ -23,7 +23,7 @@ const SHIPPED = '/usr/share/ganeti-ha/hooks';
 
 /** The hooks that have a script of their own. */
 const HOOKS = [
-  ...['check', 'diagnose', 'fenced', 'guests', 'logbook', 'problems', 'repair', 'reports', 'shun'].map(
+  ...['check', 'diagnose', 'fenced', 'guests', 'logbook', 'problems', 'repair', 'shun'].map(
     (name) => `maintd-${name}-post.d/ganeti-ha`,
   ),
   'master-ip-turnup-post.d/ganeti-maintd',

@@ -20,7 +20,6 @@ import { LuxiError } from '../../src/ganeti/luxi.ts';
 import { QEMU_STATE_SCHEMA, queryQemuStateAndCounts } from '../../src/ganeti/qmp.ts';
 import { findDiskActivationCause, findLockKind, quoteLog } from '../../src/ganeti/start-errors.ts';
 import { parseNodeProblems } from '../../src/health/ask-nodes.ts';
-import { parseTemporaryMoveTags } from '../../src/maintenance/rules/tags.ts';
 import { parseCorosyncNodes } from '../../src/pacemaker/corosync-conf.ts';
 import { parseClusterState } from '../../src/pacemaker/crm-mon.ts';
 import { parseFencingDelayRecord } from '../../src/pacemaker/fencing-delays.ts';
@@ -32,7 +31,7 @@ import { EMPTY_LOGBOOK, parseLogbook } from '../../src/report/records.ts';
 import { mergeLogbooks } from '../../src/report/rules/logbook.ts';
 import { parseConfigFile } from '../../src/setup/config-file.ts';
 import { buildShunRuleset } from '../../src/shunning/rules.ts';
-import { planFormerNodeTags } from '../../src/state/former-node-tags.ts';
+import { listTagsObsoleteOnReturnToNode, planFormerNodeTags } from '../../src/state/former-node-tags.ts';
 import { readIncidentTags } from '../../src/state/incident-tags.ts';
 import { readText } from '../docs/project.ts';
 import { filesOf } from '../runner/files.ts';
@@ -160,7 +159,7 @@ const TAG = mutate(
 fuzz('tags', fc.array(TAG, { maxLength: 6 }), (tags) => {
   readRepairTagState(tags);
   readIncidentTags(tags);
-  parseTemporaryMoveTags(tags);
+  listTagsObsoleteOnReturnToNode(tags, 'h2');
   planFormerNodeTags(tags, 'h1');
   for (const key of SETTING_KEYS) readSetting(tags, key);
 });

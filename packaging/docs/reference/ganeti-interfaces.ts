@@ -50,10 +50,9 @@ const REQUEST_HOOKS = {
   'maintd-diagnose': 'Run the diagnose scripts.',
   'maintd-fenced': 'Read why a node was fenced from the Pacemaker log.',
   'maintd-guests': 'Inspect and control the guests on the node.',
-  'maintd-logbook': 'Copy recent failures and notifications to a master candidate.',
+  'maintd-logbook': 'Copy recent failures, notifications and hardware fault reports to a master candidate.',
   'maintd-problems': 'Collect the problems that the agents have found.',
   'maintd-repair': 'Run a repair command.',
-  'maintd-reports': 'Copy hardware fault reports to a master candidate.',
   'maintd-shun': 'Update the list of shunned nodes.',
 };
 

@@ -63,7 +63,7 @@ export const RECORDS: TagGroup = {
       'ocf:repair:from:NUMBER:NODE',
       INSTANCE,
       REPAIR,
-      'The instance left this node because of a failure, so [`--bring-back`](../how-to/recover.md) returns it there. Remove the tag if the instance should stay where it is.',
+      'The instance left this node because of a failure or a maintenance. [`--bring-back`](../how-to/recover.md) or the end of that maintenance returns it there. Remove the tag if the instance should stay where it is.',
     ),
     ours(
       formatReplacedDrbdCopyTag('NODE'),
@@ -137,18 +137,6 @@ export const RECORDS: TagGroup = {
       NODE,
       MAINTENANCE,
       'This instance was stopped for maintenance on this node. The name is written as in `moved`.',
-    ),
-    ours(
-      'ocf:maintenance:home:NODE',
-      INSTANCE,
-      MAINTENANCE,
-      'The instance returns to this node after the maintenance.',
-    ),
-    ours(
-      'ocf:maintenance:at:NODE',
-      INSTANCE,
-      MAINTENANCE,
-      'The instance was moved to this node during maintenance.',
     ),
     ours(
       formatRollingMaintenanceTag('rolling', 'ID'),

@@ -25,7 +25,7 @@ export interface NodeUnderMaintenance extends Omit<ConfiguredNode, 'vmCapable' |
 /** The configuration and the observed state of an instance, as the maintenance rules need them. */
 export interface InstanceMaintenanceFacts
   extends InstanceResyncProgress,
-    Pick<ObservedInstance, 'badCopies'> {
+    Partial<Pick<ObservedInstance, 'badCopies' | 'mirror' | 'givenUp'>> {
   /** Where the instance's data is: on two nodes, on shared storage, or only on its primary node. */
   readonly storage: 'mirrored' | 'shared' | 'local';
   /** The state of the guest according to the nodes. A maintenance moves only running instances. */
@@ -105,8 +105,10 @@ export interface InstanceMove {
   readonly ignoresPolicy?: boolean;
   /** Whether the job first reconnects the mirror, which a reboot of the other node has disconnected. */
   readonly connects: boolean;
+  /** Whether the instance leaves the node or is stopped there, which the job records in tags on the node. */
+  readonly isDeparture?: boolean;
   /** The instance tags to set before the move. */
   readonly set: readonly string[];
-  /** The instance tags to remove. That happens after the move if `set` is empty, and otherwise before it. */
+  /** The instance tags to remove. That happens before a departure, and after any other move. */
   readonly remove: readonly string[];
 }

@@ -1,8 +1,7 @@
-// Decides how instances return to a node that had failed, and which of its old volumes may be removed.
+// Decides how instances return to a node after its failure or its maintenance, and which of its old volumes may be removed.
 
 import { quoteWord, shell } from '../../env/quote.ts';
-import type { MirrorState, ObservedMirror } from '../../instances/facts.ts';
-import { describeInstanceState } from '../../instances/rules/health.ts';
+import { describeInstanceState, isStopped } from '../../instances/rules/health.ts';
 import { describeAcceptedDataLoss } from '../../instances/rules/mirror.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
 import { findReasonsNotToMigrateBack } from '../../placement/rules/place.ts';
@@ -12,13 +11,12 @@ import {
   KEEP_VOLUMES_TAG,
   listTagsObsoleteOnReturnToNode,
 } from '../../state/former-node-tags.ts';
-import type { InstanceMaintenanceFacts } from './facts.ts';
+import type { InstanceMaintenanceFacts, InstanceMove, MaintenanceFacts } from './facts.ts';
 import { describeResyncs } from './resync.ts';
+import { hasInstanceStoppedTag, listTagsOfTemporaryMove } from './tags.ts';
 
 /** An instance that may return to a readmitted node, or may have left volumes there. */
 export interface FailbackInstance extends InstanceMaintenanceFacts {
-  readonly mirror: MirrorState;
-  readonly givenUp?: ObservedMirror['givenUp'];
   /** Whether the instance's primary node is in the same group as the readmitted node. */
   readonly isInGroup: boolean;
   /**
@@ -95,6 +93,69 @@ export function planInstanceFailbacks(facts: InstanceFailbackFacts): readonly In
     });
   }
   return plans;
+}
+
+/**
+ * Plans the moves that undo a maintenance: migrations back to the node, restarts, and reconnected mirrors. An
+ * instance that a migration alone cannot bring back stays where it is.
+ */
+export function planMovesBackToNode({
+  node,
+  places,
+  instances,
+  settled,
+}: MaintenanceFacts): readonly InstanceMove[] {
+  const ready = instances.filter(
+    ({ name, state }) => !settled.has(name) && (state.kind === 'running' || isStopped(state)),
+  );
+
+  // The job of a migration connects the mirror itself, and its resync is awaited beforehand.
+  const returning = ready
+    .filter(
+      (instance) => instance.state.kind === 'running' && listTagsOfTemporaryMove(instance, node).length > 0,
+    )
+    .map(
+      (instance): FailbackInstance => ({
+        ...instance,
+        mirror: 'in-sync',
+        isInGroup: true,
+        oldVolumes: [],
+      }),
+    );
+  const plans = planInstanceFailbacks({
+    node: node.name,
+    instances: returning,
+    places,
+    bringsBack: !node.drained,
+    removesVolumes: false,
+  });
+
+  return ready.flatMap((instance): readonly InstanceMove[] => {
+    const { name, storage, state, primary, secondary } = instance;
+    const remove = listTagsOfTemporaryMove(instance, node);
+    const connects =
+      state.kind === 'running' && storage === 'mirrored' && [primary, secondary].includes(node.name);
+    const move = { instance: name, target: undefined, connects, set: [], remove };
+
+    // Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`.
+    const wasStoppedHere =
+      isStopped(state) && primary === node.name && hasInstanceStoppedTag(node.tags, name);
+    if (wasStoppedHere) return [{ ...move, kind: 'start', text: 'starts again' }];
+    if (remove.length === 0) {
+      return connects ? [{ ...move, kind: 'connect', text: 'connects its mirror' }] : [];
+    }
+
+    const { steps = [], left = [] } = plans.find((plan) => plan.instance === name) ?? {};
+    if (steps[0]?.kind !== 'migrate') {
+      return [{ ...move, kind: 'forget', text: left[0] ?? 'stays where it is' }];
+    }
+
+    const ignoresPolicy = places.layout?.instances.get(name)?.policyViolation !== undefined;
+    const target = storage === 'shared' ? node.name : undefined;
+    return [
+      { ...move, kind: 'migrate', text: describeFailbackStep(steps[0], node.name), target, ignoresPolicy },
+    ];
+  });
 }
 
 type PlanPart = Pick<InstanceFailbackPlan, 'steps' | 'left'>;

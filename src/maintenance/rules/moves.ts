@@ -1,7 +1,5 @@
 // Plans where the instances of a node go during its maintenance, and how they return afterwards.
 
-import type { ConfiguredNode } from '../../ganeti/instances.ts';
-import { isAwaitingStart, isStopped } from '../../instances/rules/health.ts';
 import type {
   FailedTargets,
   PlacementFacts,
@@ -10,20 +8,9 @@ import type {
 } from '../../placement/facts.ts';
 import { breaksInstancePolicy, describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { isNextTargetReady, orderFailedTargets } from '../../placement/rules/next-target.ts';
-import { findReasonsNotToMigrateBack, placeInstances } from '../../placement/rules/place.ts';
-import { readRepairTagState } from '../../repair/tags.ts';
-import type {
-  InstanceMaintenanceFacts,
-  InstanceMove,
-  MaintenanceFacts,
-  NodeUnderMaintenance,
-} from './facts.ts';
-import {
-  findTemporaryMoveTags,
-  formatTemporaryMoveTags,
-  hasInstanceStoppedTag,
-  parseTemporaryMoveTags,
-} from './tags.ts';
+import { placeInstances } from '../../placement/rules/place.ts';
+import { planFormerNodeTags } from '../../state/former-node-tags.ts';
+import type { InstanceMaintenanceFacts, InstanceMove, MaintenanceFacts } from './facts.ts';
 
 /** The moves that empty a node as far as possible. */
 interface DeparturePlan {
@@ -34,32 +21,6 @@ interface DeparturePlan {
 
 function listRunningOnNode({ node, instances }: MaintenanceFacts): readonly InstanceMaintenanceFacts[] {
   return instances.filter(({ state, primary }) => state.kind === 'running' && primary === node.name);
-}
-
-/**
- * Returns the requests that keep planned moves from taking the memory of guests that are down. Such a guest
- * needs its own node, or the target of its failover if that node is offline.
- * Scenario: `no-migration-takes-the-memory-of-a-guest-that-is-retried`.
- */
-export function listReservations(
-  instances: readonly InstanceMaintenanceFacts[],
-  nodes: readonly Pick<ConfiguredNode, 'name' | 'group' | 'offline'>[],
-): readonly PlacementRequest[] {
-  const down = instances.filter(({ shouldRun, state }) => shouldRun && isAwaitingStart(state));
-  const requests: PlacementRequest[] = [];
-
-  for (const { name: instance, storage, state, primary, secondary, memory, tags } of down) {
-    const { group = '', offline = false } = nodes.find(({ name }) => name === primary) ?? {};
-    const isUnderRepair = state.kind === 'busy' || readRepairTagState(tags).active !== undefined;
-    const need = { memory, disk: 0, not: [] };
-
-    if (!offline) {
-      requests.push({ instance, group, move: 'none', needs: [{ ...need, on: primary }] });
-    } else if (isUnderRepair && storage !== 'local') {
-      requests.push({ instance, group, move: 'cold', needs: [{ ...need, on: secondary }] });
-    }
-  }
-  return requests;
 }
 
 /** Returns a placement request for each running instance that still has to migrate off the node. */
@@ -148,26 +109,19 @@ function hasTargetNode(placement: PlacementResult | undefined): boolean {
 function planDeparture(
   instance: InstanceMaintenanceFacts,
   placement: PlacementResult | undefined,
-  { places, settled }: MaintenanceFacts,
+  { places }: MaintenanceFacts,
 ): InstanceMove {
   const { name, storage, primary, tags } = instance;
   const place = placement?.kind === 'fits' ? placement : undefined;
   const broken = place?.broken ?? [];
-
-  // Keep the instance's original node across several maintenances. After moving from A to B and on to C, the
-  // instance returns to A. After a failed attempt, the tags name that attempt's target instead of B.
-  const earlier = parseTemporaryMoveTags(tags);
-  const expectedAt = [primary, settled.get(name)?.targets?.at(-1)];
-  const home = earlier?.at !== undefined && expectedAt.includes(earlier.at) ? earlier.home : primary;
-  const set = formatTemporaryMoveTags({ home, at: place?.node ?? primary });
 
   const move = {
     instance: name,
     ignoresPolicy: breaksInstancePolicy(broken),
     target: storage === 'shared' ? place?.node : undefined,
     connects: storage === 'mirrored',
-    set,
-    remove: findTemporaryMoveTags(tags).filter((tag) => !set.includes(tag)),
+    isDeparture: true,
+    ...planFormerNodeTags(tags, primary),
   };
   if (place?.node === undefined) {
     return {
@@ -192,73 +146,4 @@ export function explainWhyInstanceCannotMigrate(
     return `its other node ${secondary} cannot take it`;
   }
   return placement?.kind === 'no-place' ? placement.because : 'it has only local disks';
-}
-
-/**
- * Plans the moves that undo a maintenance: migrations back to the node, restarts, and reconnected mirrors.
- */
-export function planMovesBackToNode({
-  node,
-  places,
-  instances,
-  settled,
-}: MaintenanceFacts): readonly InstanceMove[] {
-  const moves = instances
-    .filter(({ name }) => !settled.has(name))
-    .map((instance) => planMoveBack(instance, node))
-    .filter((move) => move !== undefined);
-
-  // Check that the instances still fit on their original node. Other instances may have been placed there
-  // meanwhile, or the node's tags may have changed.
-  const migrating = moves.filter(({ kind }) => kind === 'migrate').map(({ instance }) => instance);
-  const objections = findReasonsNotToMigrateBack(places, migrating, node.name);
-
-  return moves.map((move) => {
-    const objection = objections.get(move.instance);
-    if (objection !== undefined) {
-      return { ...move, kind: 'forget', text: `stays where it is: ${objection}`, target: undefined };
-    }
-
-    const ignoresPolicy = places.layout?.instances.get(move.instance)?.policyViolation !== undefined;
-    return { ...move, ignoresPolicy };
-  });
-}
-
-/** Returns the move that undoes the maintenance for one instance, or undefined if none is needed or safe. */
-function planMoveBack(
-  instance: InstanceMaintenanceFacts,
-  node: NodeUnderMaintenance,
-): InstanceMove | undefined {
-  const { name, storage, state, primary, secondary, tags } = instance;
-  const isRunning = state.kind === 'running';
-  if (!isRunning && !isStopped(state)) return undefined;
-
-  const isHomeNode = parseTemporaryMoveTags(tags)?.home === node.name;
-  const hasMirrorOnNode = storage === 'mirrored' && [primary, secondary].includes(node.name);
-  const connects = hasMirrorOnNode && isRunning;
-  const move = {
-    instance: name,
-    target: undefined,
-    connects,
-    set: [],
-    remove: isHomeNode ? findTemporaryMoveTags(tags) : [],
-  };
-
-  // Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`.
-  const wasStoppedHere = !isRunning && primary === node.name && hasInstanceStoppedTag(node.tags, name);
-  if (wasStoppedHere) return { ...move, kind: 'start', text: 'starts again' };
-
-  if (!isHomeNode) return connects ? { ...move, kind: 'connect', text: 'connects its mirror' } : undefined;
-  if (!mayMigrateBack(instance, node)) return { ...move, kind: 'forget', text: 'stays where it is' };
-
-  const target = storage === 'shared' ? node.name : undefined;
-  return { ...move, kind: 'migrate', text: `migrates back to ${node.name}`, target };
-}
-
-/** Whether the instance still runs where the maintenance has put it, and its home node can take it. */
-function mayMigrateBack(instance: InstanceMaintenanceFacts, home: NodeUnderMaintenance): boolean {
-  const { storage, state, primary, secondary, tags } = instance;
-  const isWhereItWasPut = primary === parseTemporaryMoveTags(tags)?.at && primary !== home.name;
-  const hasMirrorMoved = storage === 'mirrored' && secondary !== home.name;
-  return state.kind === 'running' && isWhereItWasPut && !hasMirrorMoved && !home.drained;
 }

@@ -27,16 +27,20 @@ import type {
   MaintenanceFacts,
   NodeUnderMaintenance,
 } from './facts.ts';
-import { mayAnyInstanceMigrate, planMovesBackToNode, planMovesOffNode } from './moves.ts';
+import { planMovesBackToNode } from './failback.ts';
+import { mayAnyInstanceMigrate, planMovesOffNode } from './moves.ts';
 import { describeResyncs } from './resync.ts';
-import { formatRollingMaintenanceTag, hasInstanceStoppedTag, parseTemporaryMoveTags } from './tags.ts';
+import { formatRollingMaintenanceTag, hasInstanceStoppedTag, listTagsOfTemporaryMove } from './tags.ts';
 
 /** Whether the instance has disks on the node, or returns to it after the maintenance. */
 export function isInstanceOnOrMovedFromNode(
-  { primary, secondary, tags }: InstanceMaintenanceFacts,
-  node: string,
+  instance: InstanceMaintenanceFacts,
+  node: NodeUnderMaintenance,
 ): boolean {
-  return primary === node || secondary === node || parseTemporaryMoveTags(tags)?.home === node;
+  return (
+    [instance.primary, instance.secondary].includes(node.name) ||
+    listTagsOfTemporaryMove(instance, node).length > 0
+  );
 }
 
 /**
@@ -382,8 +386,8 @@ function isWaitingInVain({ permissionContext, node }: MaintenanceFacts): boolean
 /** Decides whether the maintenance tag can be removed, after all moves back to the node. */
 function decideEnd({ node, instances, settled }: MaintenanceFacts): MaintenanceStep {
   const away = instances.filter(
-    ({ name, tags }) =>
-      parseTemporaryMoveTags(tags)?.home === node.name || hasInstanceStoppedTag(node.tags, name),
+    (instance) =>
+      listTagsOfTemporaryMove(instance, node).length > 0 || hasInstanceStoppedTag(node.tags, instance.name),
   );
   const wait = findWait(away);
   if (wait !== undefined) return wait;

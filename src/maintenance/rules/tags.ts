@@ -1,7 +1,8 @@
-// The tags in which a maintenance records what it has done, on the node and on its instances.
+// The tags in which a maintenance records what it has done on the node.
 
 import { encodeName } from '../../env/quote.ts';
 import { MAX_TAG_LENGTH } from '../../ganeti/names.ts';
+import { listTagsObsoleteOnReturnToNode } from '../../state/former-node-tags.ts';
 import {
   MAINTENANCE_TAG,
   MAINTENANCE_TAG_PREFIX,
@@ -35,40 +36,6 @@ export function findNodeMaintenanceTags(tags: readonly string[]): readonly strin
   return tags.filter((tag) => fixedTags.includes(tag) || prefixes.some((prefix) => tag.startsWith(prefix)));
 }
 
-/** The node to which an instance belongs, and the node on which a maintenance has put it. */
-interface Away {
-  readonly home: string;
-  readonly at: string;
-}
-
-/**
- * Returns the two instance tags that name the original and the temporary node of a moved instance. A single
- * tag with both names could exceed Ganeti's length limit.
- */
-export function formatTemporaryMoveTags({ home, at }: Away): readonly string[] {
-  return [`${MAINTENANCE_TAG_PREFIX}home:${home}`, `${MAINTENANCE_TAG_PREFIX}at:${at}`];
-}
-
-/** Returns the instance's tags that record a temporary move. */
-export function findTemporaryMoveTags(tags: readonly string[]): readonly string[] {
-  return tags.filter(
-    (tag) =>
-      tag.startsWith(`${MAINTENANCE_TAG_PREFIX}home:`) || tag.startsWith(`${MAINTENANCE_TAG_PREFIX}at:`),
-  );
-}
-
-/** Parses the tags of `formatTemporaryMoveTags`. Returns undefined unless the instance has both. */
-export function parseTemporaryMoveTags(tags: readonly string[]): Away | undefined {
-  const readName = (key: string): string | undefined =>
-    tags
-      .find((tag) => tag.startsWith(`${MAINTENANCE_TAG_PREFIX}${key}:`))
-      ?.slice(MAINTENANCE_TAG_PREFIX.length + key.length + 1);
-
-  const home = readName('home');
-  const at = readName('at');
-  return home === undefined || at === undefined ? undefined : { home, at };
-}
-
 /** Returns the node tag which records that the node's maintenance has moved or stopped this instance. */
 export function formatInstanceMovedTag(instance: string): string {
   return formatTagWithName(MOVED_PREFIX, instance);
@@ -100,21 +67,16 @@ function hasTagWithName(tags: readonly string[] | undefined, prefix: string, ins
 }
 
 /**
- * Returns the instance's tags, minus any forged tags that say "a maintenance has moved me from node X".
+ * Returns the instance's tags that its return ends, or none unless the node's maintenance has moved or stopped it.
  *
- * Such tags are trusted only if node X has a matching tag, because less privileged users may be able to tag
- * instances.
+ * The node must have a matching tag, because less privileged users may be able to tag instances.
  */
-export function dropUnverifiedInstanceMoveTags(
-  { name, tags }: { readonly name: string; readonly tags: readonly string[] },
-  tagsOfNode: (node: string) => readonly string[] | undefined,
-): readonly string[] {
-  const away = parseTemporaryMoveTags(tags);
-  if (away === undefined) return tags;
+export function listTagsOfTemporaryMove(instance: TaggedObject, node: TaggedObject): readonly string[] {
+  const isConfirmed = hasTagWithName(node.tags, MOVED_PREFIX, instance.name);
+  return isConfirmed ? listTagsObsoleteOnReturnToNode(instance.tags, node.name) : [];
+}
 
-  const isConfirmed = hasTagWithName(tagsOfNode(away.home), MOVED_PREFIX, name);
-  if (isConfirmed) return tags;
-
-  const forged = new Set(findTemporaryMoveTags(tags));
-  return tags.filter((tag) => !forged.has(tag));
+interface TaggedObject {
+  readonly name: string;
+  readonly tags: readonly string[];
 }

@@ -380,8 +380,7 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
   // A reinstallation stops the instance first, so a tag has to record now that the instance was up.
   if (step === 'reinstall' && instance.adminState === 'up') set.push(formatStartAfterRepairTag(id));
 
-  const caveat = allowedType === type ? '' : `; its policy does not allow the step after that (${type})`;
-  return changeTags('needs-repair', { set, remove: records.finished }, because + caveat);
+  return changeTags('needs-repair', { set, remove: records.finished }, because);
 }
 
 /**
@@ -469,7 +468,7 @@ function findNodeReturnWait(
  * dies during a `fix-storage` repair, so the instance needs a failover.
  *
  * Nothing is reported if a start or failover follows at once as a new repair (see
- * `planRepairsWithTagChanges`).
+ * `joinTagsAndStep`).
  * Scenario: `failed-starts-do-not-delay-a-failover`.
  */
 function endTooWeakRepair(

@@ -1,11 +1,8 @@
 // Makes the repair plan for all instances, within the nodes' free resources and the limits on parallel
 // repairs.
 
-import {
-  attributeActionToFailedNodes,
-  findPermissionRefusal,
-  isAllowed,
-} from '../../permissions/rules/table.ts';
+import { isAwaitingStart } from '../../instances/rules/health.ts';
+import { isAllowed } from '../../permissions/rules/table.ts';
 import type { PlacementRequest, PlacementResult, SuccessfulPlacement } from '../../placement/facts.ts';
 import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { isNextTargetReady } from '../../placement/rules/next-target.ts';
@@ -18,36 +15,21 @@ import type {
   RepairPlan,
   RepairStepKind,
   RepairWaitExplanation,
-  TagChange,
 } from '../facts.ts';
-import { applyTagChange, diffTags, RunningRepairCounter, readRepairTagState } from '../tags.ts';
+import { diffTags, RunningRepairCounter } from '../tags.ts';
+import { decideCases } from './cases.ts';
 import {
   createWaitDecision,
-  decideInstanceRepair,
   findRepairJobs,
   type InstanceRepairDecision,
   type InstanceRepairFacts,
   listPendingRepairs,
 } from './decide.ts';
-import {
-  diagnoseInstance,
-  getStorageKind,
-  hasOtherOnlineNode,
-  indexOnlineNodesByNodeGroup,
-} from './diagnose.ts';
-import { indexJobs, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
-import { findWhyRepairStepIsForbidden } from './permission.ts';
+import { getStorageKind } from './diagnose.ts';
+import { isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
 import { listNodesOfInstance, toPlacementFacts, toPlacementRequest } from './placement-requests.ts';
-import {
-  compareByRepairPriority,
-  createPolicyLookup,
-  createRepairPriorityLookup,
-  findExpiredSuspensions,
-  listTagWarnings,
-  mayStartRepair,
-} from './policy.ts';
-import { findOtherRepairer } from './repairs-off.ts';
-import { type DecidedCase, listRequests, type RankedCase } from './reservations.ts';
+import { findExpiredSuspensions, listTagWarnings } from './policy.ts';
+import { type DecidedCase, listRequests } from './reservations.ts';
 import { planWithoutUnplannable } from './unplannable.ts';
 
 /**
@@ -260,11 +242,17 @@ function listRequestsForNewJobs(facts: RepairFacts): readonly PlacementRequest[]
   return hasJobToSubmit ? listRequests(cases, facts) : [];
 }
 
-function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedCase[] {
-  return buildCases(facts).map((instanceCase) => ({
-    ...instanceCase,
-    decided: decideInstanceRepair(instanceCase, newId),
-  }));
+/** Returns the requests that keep other moves from taking the memory of guests that are down. */
+export function listReservations(facts: RepairFacts): readonly PlacementRequest[] {
+  const instances = facts.instances.filter(
+    ({ adminState, observed }) => adminState === 'up' && isAwaitingStart(observed.state),
+  );
+  const reserve = (down: RepairFacts): readonly PlacementRequest[] =>
+    listRequests(
+      decideCases(down, () => 'request'),
+      down,
+    );
+  return planWithoutUnplannable({ ...facts, instances }, reserve).result;
 }
 
 /**
@@ -315,12 +303,8 @@ function countRunning(
  * `newId` returns.
  */
 export function planRepairPass(facts: RepairFacts, newId: () => string): RepairPlan {
-  const cases = decideCases(facts, newId);
-  const scheduled = scheduleRepairs(cases, facts);
-  const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstanceRepairPlan => {
-    const decision = scheduled[index] ?? decided;
-    return { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
-  });
+  const { result, unplannable } = planWithoutUnplannable(facts, (rest) => planInstances(rest, newId));
+  const instances = [...result, ...unplannable];
 
   return {
     instances,
@@ -329,6 +313,36 @@ export function planRepairPass(facts: RepairFacts, newId: () => string): RepairP
     expired: isAllowed(facts.permissionContext, 'housekeeping') ? findExpiredSuspensions(facts) : [],
     warnings: listTagWarnings(facts),
   };
+}
+
+function planInstances(facts: RepairFacts, newId: () => string): readonly InstanceRepairPlan[] {
+  const cases = decideCases(facts, newId);
+  const scheduled = scheduleRepairs(cases, facts);
+  return cases.map((instanceCase, index) =>
+    toInstancePlan(instanceCase, scheduled[index] ?? instanceCase.decided),
+  );
+}
+
+/** Joins a step with the tag changes that precede it. If the step has to wait, only the first change is made. */
+function toInstancePlan(
+  { instance, policy, diagnosis, before }: DecidedCase,
+  scheduled: InstanceRepairDecision,
+): InstanceRepairPlan {
+  const plan = { instance: instance.name, subject: before?.instance ?? instance, policy, diagnosis };
+  if (before === undefined) return { ...plan, ...scheduled };
+
+  const { action, because, lack } = scheduled;
+  if (action.kind === 'repair') {
+    return {
+      ...plan,
+      ...scheduled,
+      state: before.decided.state,
+      tags: diffTags(plan.subject.tags, instance.tags),
+    };
+  }
+
+  const lacksRoom = action.kind === 'wait' && action.wait === 'no-resources';
+  return { ...plan, ...before.decided, ...(lacksRoom && { because, ...(lack && { lack }) }) };
 }
 
 /**
@@ -342,143 +356,4 @@ export function needsNodeCapacityQuery({ instances }: RepairPlan): boolean {
     const isWaitingForRoom = action.kind === 'wait' && action.wait === 'no-resources';
     return diagnosis.kind === 'broken' && (isWaitingForRoom || isAnnounced({ state, action }));
   });
-}
-
-/**
- * Returns the input of the repair decision for each instance that is unhealthy or has repair tags, the most
- * important instance first.
- */
-function buildCases(facts: RepairFacts): readonly RankedCase[] {
-  const policyOf = createPolicyLookup(facts);
-  const importanceOf = createRepairPriorityLookup(facts);
-  const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes, survey } = facts;
-  const onlineNodes = indexOnlineNodesByNodeGroup(nodes);
-  const leftTo = findOtherRepairer(facts);
-  const shared = {
-    jobs: indexJobs(facts.jobs),
-    leftTo,
-    nowMs,
-    reinstallDelayMs,
-    mirrorWaitMs,
-    nodes,
-    survey,
-  };
-
-  const cases: RankedCase[] = [];
-  for (const instance of facts.instances) {
-    const primary = nodes.get(instance.primary);
-    const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
-    const hasOtherNode = primary !== undefined && hasOtherOnlineNode(onlineNodes, primary);
-    const diagnosis = diagnoseInstance(instance, { primary, secondary, hasOtherNode });
-    const records = readRepairTagState(instance.tags);
-    if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
-
-    const importance = importanceOf(instance, records.active?.since);
-    const stopped = findWhyRepairStepIsForbidden(instance, diagnosis, records.active, facts)?.text;
-    const noMove = findPermissionRefusal(
-      attributeActionToFailedNodes(facts.permissionContext, instance.primary),
-      'move-instance',
-    )?.text;
-    const policy = policyOf(instance);
-    cases.push({ ...shared, instance, diagnosis, records, stopped, noMove, policy, importance });
-  }
-  cases.sort((left, right) => compareByRepairPriority(left.importance, right.importance));
-
-  // If a reinstallation is due, replace offline DRBD secondaries without waiting for their return. Ganeti's
-  // allocator finds no node for a reinstallation while any mirror has an offline node (GlobalN1.hs).
-  // Scenario: `no-new-mirror-waits-while-an-instance-needs-a-reinstallation`.
-  if (!cases.some(isReinstallDue)) return cases;
-  return cases.map((instanceCase) => ({ ...instanceCase, mirrorWaitMs: 0 }));
-}
-
-function isReinstallDue({ diagnosis, policy }: InstanceRepairFacts): boolean {
-  return diagnosis.kind === 'broken' && diagnosis.step === 'reinstall' && mayStartRepair(policy, diagnosis);
-}
-
-/**
- * How many successive tag changes the planner may merge into one repair job. For example, removing old tags
- * and then adding a `pending` tag are two changes.
- */
-const MAX_TAG_ROUNDS = 4;
-
-/**
- * Makes a repair plan in which one job both writes an instance's tags and carries out its repair step, so
- * that no repair waits for a separate tag job. To find the step, the function plans again as if the tag
- * changes were already written.
- */
-export function planRepairsWithTagChanges(facts: RepairFacts, newId: () => string): RepairPlan {
-  const { result, unplannable } = planWithoutUnplannable(facts, (rest) => planAhead(rest, newId));
-  return { ...result, instances: [...result.instances, ...unplannable] };
-}
-
-function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
-  const current = planRepairPass(facts, newId);
-
-  let ahead = current;
-  let instances = facts.instances;
-  for (let round = 0; round < MAX_TAG_ROUNDS; round++) {
-    const changes = collectTagChanges(ahead);
-    if (changes.size === 0) break;
-
-    instances = instances.map((instance) => {
-      const change = changes.get(instance.name);
-      return change === undefined ? instance : { ...instance, tags: applyTagChange(instance.tags, change) };
-    });
-    ahead = planRepairPass({ ...facts, instances }, newId);
-  }
-
-  const aheadByName = new Map(ahead.instances.map((plan) => [plan.instance, plan]));
-  const merged = current.instances.map((plan) => mergePlans(plan, aheadByName.get(plan.instance), facts));
-  return { ...current, instances: merged };
-}
-
-/**
- * Merges two plans for one instance. `current` is based on its present tags. `ahead` assumes that the planned
- * tag changes are already written.
- */
-function mergePlans(
-  current: InstanceRepairPlan,
-  ahead: InstanceRepairPlan | undefined,
-  facts: RepairFacts,
-): InstanceRepairPlan {
-  const { subject, state } = current;
-  if (ahead === undefined) return current;
-  if (ahead.action.kind !== 'repair') return findInterimChange(current) ? current : { ...ahead, subject };
-
-  // A reinstallation erases the data, so it is not merged into the job that writes its tags. It waits for the
-  // next repair pass, by which time the node with the data may be back.
-  if (ahead.action.step === 'reinstall') return deferReinstallation(current, facts);
-
-  const merged = { ...ahead, subject, state };
-  const tags = diffTags(subject.tags, ahead.subject.tags);
-  return tags.set.length + tags.remove.length > 0 ? { ...merged, tags } : merged;
-}
-
-/** Postpones a planned reinstallation while a job is still marking one of the instance's nodes offline. */
-function deferReinstallation(plan: InstanceRepairPlan, { nodes }: RepairFacts): InstanceRepairPlan {
-  const hasOfflineJob = listNodesOfInstance(plan.subject).some(
-    (name) => nodes.get(name)?.offlineBy !== undefined,
-  );
-  if (plan.action.kind !== 'repair' || !hasOfflineJob) return plan;
-
-  const because = `${plan.diagnosis.because}; first its node must be marked offline`;
-  return { ...plan, action: { kind: 'wait', wait: 'jobs-running' }, because };
-}
-
-function collectTagChanges({ instances }: RepairPlan): ReadonlyMap<string, TagChange> {
-  const changes = new Map<string, TagChange>();
-  for (const plan of instances) {
-    const change = findInterimChange(plan);
-    if (change !== undefined) changes.set(plan.instance, change);
-  }
-  return changes;
-}
-
-/**
- * Returns the instance's planned tag change, if it may share a job with the next repair step.
- *
- * A change that ends a repair may not. Its `result` tag must be written before anything else is planned.
- */
-function findInterimChange({ action, ended }: InstanceRepairPlan): TagChange | undefined {
-  return action.kind === 'tag' && ended === undefined ? action : undefined;
 }

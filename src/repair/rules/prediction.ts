@@ -10,7 +10,7 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairNode, RepairPolicy } from '../facts.ts';
 import { readRepairTagState, UNPROTECTED_INSTANCE_TAG } from '../tags.ts';
 import { describeStorageNotDeclaredShared, getStorageKind } from './diagnose.ts';
-import { planRepairsWithTagChanges } from './plan.ts';
+import { planRepairPass } from './plan.ts';
 import { createPolicyLookup, lacksFailoverPolicy } from './policy.ts';
 import { describeInstanceProblemCause } from './problems.ts';
 import { findOtherRepairer } from './repairs-off.ts';
@@ -107,10 +107,7 @@ export function predictInstanceFailovers(
 ): readonly InstanceFailoverPrediction[] {
   if (findOtherRepairer(facts) === 'harep') return predictFailoversByHarep(facts, failed);
 
-  const repairPlan = planRepairsWithTagChanges(
-    simulateNodeFailureInRepairFacts(facts, failed),
-    () => 'prediction',
-  );
+  const repairPlan = planRepairPass(simulateNodeFailureInRepairFacts(facts, failed), () => 'prediction');
   const plans = new Map(repairPlan.instances.map((plan) => [plan.instance, plan]));
 
   const predictions: InstanceFailoverPrediction[] = [];

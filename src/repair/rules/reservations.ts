@@ -16,6 +16,8 @@ export interface RankedCase extends InstanceRepairFacts {
 /** An instance whose repair is decided, but has no target node yet. */
 export interface DecidedCase extends RankedCase {
   readonly decided: InstanceRepairDecision;
+  /** The case with its present tags, if `decided` is a step that assumes tag changes. One job then does both. */
+  readonly before?: DecidedCase;
 }
 
 /**

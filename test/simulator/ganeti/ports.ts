@@ -8,7 +8,6 @@ import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { GUESTS_HOOK_NAME } from '../../../src/ganeti/guests-hook.ts';
 import { NODE_CHECK_HOOK_NAME } from '../../../src/ganeti/node-requirements.ts';
 import { NODE_PROBLEMS_HOOK_NAME } from '../../../src/health/ask-nodes.ts';
-import { FAULT_REPORTS_HOOK_NAME, storeAndReturnFaultReports } from '../../../src/incidents/report-store.ts';
 import { handleGuestsHookRequest } from '../../../src/instances/node-hook.ts';
 import { FENCING_REASON_HOOK } from '../../../src/report/fencing-reason.ts';
 import { handleLogbookSyncRequest, LOGBOOK_SYNC_HOOK } from '../../../src/report/logbook.ts';
@@ -230,9 +229,6 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
   if (name === NODE_PROBLEMS_HOOK_NAME) {
     const own = readUnexpiredProblemFiles({ files: disk }).filter(({ source }) => source.startsWith('own-'));
     return [(readUptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
-  }
-  if (name === FAULT_REPORTS_HOOK_NAME) {
-    return storeAndReturnFaultReports({ files: disk, vars: Object(vars) });
   }
   return runRepairHook(world, host, vars);
 }

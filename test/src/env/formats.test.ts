@@ -100,7 +100,10 @@ describe('the first change to a file of 0.2.0 keeps its content, needs no backup
   it('in the fault reports, which were a bare list', () => {
     const { env } = loadSample(machine.env, '0.2.0/simulator');
     const before = new FaultReportStore(env).kept;
-    new FaultReportStore(env).add([{ uuid: 'new', script: 'raid', action: 'evacuate', original: {} }]);
+    new FaultReportStore(env).add(
+      [{ uuid: 'new', script: 'raid', action: 'evacuate', original: {} }],
+      env.clock.now(),
+    );
 
     assert.deepEqual(new FaultReportStore(env).kept.slice(1), before);
     assertWritten(env, paths.INCIDENT_REPORTS_FILE, 2);

@@ -10,7 +10,6 @@ import type { Env } from '../../../src/env/env.ts';
 import * as paths from '../../../src/env/paths.ts';
 import { repairNode } from '../../../src/incidents/node-hook.ts';
 import { FaultReportStore } from '../../../src/incidents/report-store.ts';
-import { parseTemporaryMoveTags } from '../../../src/maintenance/rules/tags.ts';
 import { readQueueDrainRecord } from '../../../src/master/queue-drain.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { readFenceDeviceBans } from '../../../src/pacemaker/fence-device-bans.ts';
@@ -22,6 +21,7 @@ import { readRepairTagState } from '../../../src/repair/tags.ts';
 import { readLogbook } from '../../../src/report/logbook.ts';
 import { parseConfigFile } from '../../../src/setup/config-file.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
+import { listTagsObsoleteOnReturnToNode } from '../../../src/state/former-node-tags.ts';
 import { readIncidentTags } from '../../../src/state/incident-tags.ts';
 import { isInMaintenance } from '../../../src/state/maintenance-tags.ts';
 import { readSetupRecord } from '../../../src/state/setup-record.ts';
@@ -88,9 +88,16 @@ const READERS: Readonly<Record<string, (env: Env, text: string) => unknown>> = {
     [...parseTagList(text)].map(([owner, tags]) =>
       owner.startsWith('/nodes/')
         ? { owner, incidents: readIncidentTags(tags), isInMaintenance: isInMaintenance(tags) }
-        : { owner, repairs: readRepairTagState(tags), move: parseTemporaryMoveTags(tags) },
+        : { owner, repairs: readRepairTagState(tags), move: readMove(tags) },
     ),
 };
+
+/** Returns the nodes in the tags that an instance loses when it returns from a maintenance of 0.2.0. */
+function readMove(tags: readonly string[]): object | undefined {
+  const home = tags.find((tag) => tag.startsWith('ocf:maintenance:home:'))?.split(':')[3];
+  const ended = home === undefined ? undefined : listTagsObsoleteOnReturnToNode(tags, home);
+  return ended && Object.fromEntries(ended.filter((tag) => tag.startsWith('ocf:maintenance:')).map((tag) => tag.split(':').slice(2)));
+}
 
 /** Returns what the program makes of each file in a sample, as plain JSON. */
 export async function readSample(base: Env, sample: string): Promise<unknown> {

@@ -6,7 +6,7 @@ import { toRepairPlanView } from '../../../src/cli/repair-view.ts';
 import { isolateInstance } from '../../../src/ganeti/isolate.ts';
 import { LuxiError } from '../../../src/ganeti/luxi.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import { listPlacementRequests, planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
+import { listPlacementRequests, planRepairPass } from '../../../src/repair/rules/plan.ts';
 import { createFailoverRiskLookup, predictInstanceFailovers } from '../../../src/repair/rules/prediction.ts';
 import { listInstanceProblems } from '../../../src/repair/rules/problems.ts';
 import { clusterWith, P } from '../repair/small-cluster.ts';
@@ -41,7 +41,7 @@ function createClusterWithBadInstance(): RepairFacts {
 
 it('an instance that cannot be planned or displayed has a problem, and the others are repaired', () => {
   const facts = createClusterWithBadInstance();
-  const plan = planRepairsWithTagChanges(facts, () => 'id');
+  const plan = planRepairPass(facts, () => 'id');
   const actions = plan.instances.map(({ instance, action }) => `${instance}: ${action.kind}`);
   assert.deepEqual(actions, ['a: repair', 'z: repair', 'bad: none']);
   assert.doesNotThrow(() => listPlacementRequests(facts));

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { INCIDENT_REPORTS_FILE } from '../../../src/env/paths.ts';
-import { type StoredFaultReport, storeAndReturnFaultReports } from '../../../src/incidents/report-store.ts';
+import type { StoredFaultReport } from '../../../src/incidents/report-store.ts';
+import { handleLogbookSyncRequest } from '../../../src/report/logbook.ts';
 import { describeFault } from '../../../src/state/incident-tags.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 
@@ -14,7 +15,7 @@ function report(uuid: string, atMs: number, details = 'sdb'): StoredFaultReport 
 function candidate() {
   const files = makeDisk(() => 0);
   const send = (reports: unknown) =>
-    storeAndReturnFaultReports({ files, vars: { GANETI_MAINTD_REPORTS: JSON.stringify(reports) } });
+    handleLogbookSyncRequest({ files, vars: { GANETI_MAINTD_REPORTS: JSON.stringify(reports) } })[1];
   return { files, send };
 }
 

@@ -13,7 +13,7 @@ import { buildClusterLayout } from '../../../src/placement/rules/layout.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { askHailForRepairTargetNodes } from '../../../src/repair/load-placement.ts';
-import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
+import { planRepairPass } from '../../../src/repair/rules/plan.ts';
 import {
   predictInstanceFailovers,
   simulateNodeFailureInRepairFacts,
@@ -193,7 +193,7 @@ describe('nodes that differ', () => {
         surveyed([guest('web')], answers, { mayBePrepared: true }),
         ['a'],
       );
-      const { action } = planned(facts, planRepairsWithTagChanges).instances[0] ?? {};
+      const { action } = planned(facts, planRepairPass).instances[0] ?? {};
       return action?.kind === 'repair' ? action.target : action?.kind;
     };
     assert.deepEqual([place({ b: LACKS, c: HAS }), place({ b: LACKS, c: LACKS })], ['c', 'b']);

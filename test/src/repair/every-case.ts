@@ -13,8 +13,15 @@ import {
   type RepairNodeState,
   type RepairType,
 } from '../../../src/repair/facts.ts';
-import { planRepairPass } from '../../../src/repair/rules/plan.ts';
-import { clusterOf, INSTANCE_STATES, instance, job, P, withObserved } from './small-cluster.ts';
+import {
+  clusterOf,
+  INSTANCE_STATES,
+  instance,
+  job,
+  P,
+  planFirstAction,
+  withObserved,
+} from './small-cluster.ts';
 
 /** The time of every case, in seconds since the epoch. */
 export const NOW_S = 2_000_000_000;
@@ -204,7 +211,7 @@ export function* everyCase(): Generator<{ readonly placed: Placed; readonly case
 function casesAt(placed: Placed): readonly Case[] {
   const instances = TAGGED.map((tagged, index) => instanceOf(`i${index}`, placed, tagged));
   const facts = factsOf(instances, SIGHTINGS[placed.nodesSay]);
-  const plans = new Map(planRepairPass(facts, () => 'ID').instances.map((plan) => [plan.instance, plan]));
+  const plans = new Map(planFirstAction(facts, () => 'ID').instances.map((plan) => [plan.instance, plan]));
   return TAGGED.map((tagged, index) => ({
     placed,
     tagged,

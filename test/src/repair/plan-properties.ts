@@ -9,7 +9,7 @@ import {
   type RepairInstance,
   type RepairPlan,
 } from '../../../src/repair/facts.ts';
-import { planRepairPass, planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
+import { planRepairPass } from '../../../src/repair/rules/plan.ts';
 import { checkLimits, checkPlan } from './invariants.ts';
 import { anyTag, randomCluster } from './random-cluster.ts';
 import { planned } from './small-cluster.ts';
@@ -93,7 +93,7 @@ export const PROPERTIES = {
     randomCluster,
     course,
     (facts, drawnCourse) => {
-      const rest = runToEnd(facts, drawnCourse, planRepairsWithTagChanges, (current, plan) => {
+      const rest = runToEnd(facts, drawnCourse, planRepairPass, (current, plan) => {
         assert.deepEqual([...checkPlan(current, plan), ...checkLimits(current, plan)], []);
       });
       assert.ok(rest !== undefined, 'the passes never end');

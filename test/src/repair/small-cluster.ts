@@ -167,8 +167,18 @@ export function taggedCluster({ cluster = [], group = [], instances = {} }: Clus
   );
 }
 
+/** Plans, and shows only what the job of each instance does first: the tag change, if its step has one. */
+export function planFirstAction(facts: RepairFacts, newId: () => string): RepairPlan {
+  const plan = planRepairPass(facts, newId);
+  const instances = plan.instances.map(
+    ({ tags, ...rest }): InstanceRepairPlan =>
+      tags === undefined ? rest : { ...rest, action: { kind: 'tag', ...tags } },
+  );
+  return { ...plan, instances };
+}
+
 /** New repairs get the ids id-1, id-2, … */
-export function planned(facts: RepairFacts, plan = planRepairPass): RepairPlan {
+export function planned(facts: RepairFacts, plan = planFirstAction): RepairPlan {
   let ids = 0;
   return plan(facts, () => `id-${++ids}`);
 }
@@ -176,7 +186,7 @@ export function planned(facts: RepairFacts, plan = planRepairPass): RepairPlan {
 /** Returns the plan for each instance, by name. */
 export function plans(
   facts: RepairFacts,
-  plan = planRepairPass,
+  plan = planFirstAction,
 ): Readonly<Record<string, InstanceRepairPlan>> {
   return Object.fromEntries(
     planned(facts, plan).instances.map((instancePlan) => [instancePlan.instance, instancePlan]),
@@ -207,6 +217,7 @@ export function passOf(facts: RepairFacts): RepairPassReport {
   return {
     facts,
     plan: planned(facts),
+    stepJobs: new Map(),
     tagging: new Set(),
     living: [],
     refused: [],

@@ -6,7 +6,7 @@ import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairPlan } from '../../../src/repair/facts.ts';
 import { formatTargetNodeReason } from '../../../src/repair/rules/jobs.ts';
-import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
+import { planRepairPass } from '../../../src/repair/rules/plan.ts';
 import { submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
 import { capLimitsToJobSlots } from '../../../src/repair/tags.ts';
 import { JUST_OBSERVED, permissionContextWith } from '../permissions/contexts.ts';
@@ -71,7 +71,7 @@ async function submit(facts: RepairFacts, { plan, tagging, lostCall, ...options 
   };
   const snapshot = {
     facts,
-    plan: { ...planned(facts, planRepairsWithTagChanges), ...plan },
+    plan: { ...planned(facts, planRepairPass), ...plan },
     tagging: new Set(tagging),
   };
   const results = await submitRepairPlanJobs(call, JUST_OBSERVED, snapshot, {
@@ -224,7 +224,7 @@ describe('the tags of a repair step', () => {
     const facts = clusterOf([down('web', { tags: [ALLOWED, 'old'] })], {
       jobs: [job(90, { instances: ['web'], isStandingBy: true })],
     });
-    const instances = planned(facts, planRepairsWithTagChanges).instances.map((instancePlan) => ({
+    const instances = planned(facts, planRepairPass).instances.map((instancePlan) => ({
       ...instancePlan,
       action: { ...instancePlan.action, memoryLimit: 512 },
       tags: { set: [], remove: ['old'] },

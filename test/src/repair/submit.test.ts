@@ -8,7 +8,7 @@ import { failover } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairStepKind, RepairType } from '../../../src/repair/facts.ts';
 import { toRepairJob } from '../../../src/repair/load-jobs.ts';
 import { findTagJobBackoffs } from '../../../src/repair/rules/jobs.ts';
-import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
+import { planRepairPass } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
 import { type JobRequest, submitJobRequests, submitRepairPlanJobs } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, permissionContextWith } from '../permissions/contexts.ts';
@@ -45,7 +45,7 @@ async function submitted(
       return dies ? undefined : [true, 100 + sent.length];
     });
   };
-  const plan = planned(facts, planRepairsWithTagChanges);
+  const plan = planned(facts, planRepairPass);
   const options = { reason: undefined, failing: new Map(), isUnattended };
   await submitRepairPlanJobs(call, JUST_OBSERVED, { facts, plan, tagging: new Set() }, options);
   return sent;
@@ -265,7 +265,7 @@ describe('a repair step', () => {
     const [op] = ops('failover');
     assert.deepEqual(op?.reason, [
       ['gnt-ha:repair:x', 'failover of web1: its node is dead', 1_000_000],
-      ['gnt-ha:repair:x', 'rate-limit:8:gnt-ha failovers', 1_000_000],
+      ['gnt-ha:repair:x', 'rate-limit:8:gnt-ha failovers on rbd', 1_000_000],
       ['gnt-ha:repair:x', 'only-if:unmoved', 1_000_000],
       ['gnt-ha:repair:x', 'primary:h1.lab.test', 1_000_000],
     ]);

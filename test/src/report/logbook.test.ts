@@ -71,7 +71,7 @@ describe('the hook of a candidate', () => {
     const failures = Array.from({ length: 20 }, (_, index) => failureOf({ id: `${index}`, instances }));
     const files = makeDisk(() => 0);
     files.put(FAILURE_LOGBOOK_FILE, JSON.stringify(logbookOf({ failures })));
-    assert.ok(handleLogbookSyncRequest({ files, vars: {} }).length < 120_000);
+    assert.ok(handleLogbookSyncRequest({ files, vars: {} })[0].length < 120_000);
     assert.equal(readLogbook({ files }).failures.at(-1)?.instances?.length, MAX_INSTANCES_PER_FAILURE);
   });
 

@@ -38,9 +38,10 @@ const WRITERS: Readonly<Record<string, Writer>> = {
   },
   [paths.INCIDENT_REPORTS_FILE]: {
     write: (env, number) =>
-      new FaultReportStore(env).add([
-        { uuid: `${number}`, script: 'raid', action: 'evacuate', original: {} },
-      ]),
+      new FaultReportStore(env).add(
+        [{ uuid: `${number}`, script: 'raid', action: 'evacuate', original: {} }],
+        env.clock.now(),
+      ),
   },
   [paths.SHUNNED_NODES_FILE]: {
     write: (env, serial) =>

@@ -18,10 +18,10 @@ import {
   type MaintenanceStep,
 } from '../../../../src/maintenance/rules/steps.ts';
 import {
-  dropUnverifiedInstanceMoveTags,
   formatInstanceMovedTag,
   formatInstanceStoppedTag,
   formatRollingMaintenanceTag,
+  listTagsOfTemporaryMove,
 } from '../../../../src/maintenance/rules/tags.ts';
 import {
   findEvacuationMode,
@@ -211,13 +211,22 @@ it('a job or a resync is no obstacle to a maintenance, and hides none', () => {
 });
 
 describe('the end of a maintenance', () => {
-  const node = { ...NODE, tags: [MAINTENANCE_TAG], drained: true, standby: true };
-  const away = ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2'];
+  const node = {
+    ...NODE,
+    tags: [MAINTENANCE_TAG, formatInstanceMovedTag('web')],
+    drained: true,
+    standby: true,
+  };
+  const away = ['ocf:repair:from:1:h1'];
   const before = ['unstandby', 'undrain'];
   const after = ['unmark', 'done'];
   const cases: readonly [string, InstanceMaintenanceFacts, string[]][] = [
     ['brings an instance back', instance({ primary: 'h2', tags: away }), ['web migrates back to h1']],
-    ['leaves one that was moved since', instance({ primary: 'h3', tags: away }), ['web stays where it is']],
+    [
+      'brings one back that 0.2.0 has moved',
+      instance({ primary: 'h2', tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2'] }),
+      ['web migrates back to h1'],
+    ],
     [
       'leaves one that its user has shut down since',
       instance({ primary: 'h2', tags: away, state: { kind: 'user-down' } }),
@@ -239,7 +248,7 @@ describe('the end of a maintenance', () => {
 
   for (const home of ['h1', 'h2']) {
     it(`starts an instance that was stopped for it, and whose home is ${home}`, () => {
-      const tags = [`ocf:maintenance:home:${home}`, 'ocf:maintenance:at:h1'];
+      const tags = [`ocf:repair:from:1:${home}`];
       const instances = [instance({ storage: 'local', ...STOPPED, tags })];
       const stopping = { ...node, tags: [...node.tags, formatInstanceStoppedTag('web')] };
       const reported = stepsOf(decideLeaveMaintenance, { ...FACTS, node: stopping, instances });
@@ -404,13 +413,9 @@ it('a rolling maintenance that was left a week ago begins again', () => {
 });
 
 it('the tags of an instance count only if its home node has a record of the move', () => {
-  const web = { name: 'web', tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2', 'other'] };
-  assert.deepEqual(
-    dropUnverifiedInstanceMoveTags(web, () => []),
-    ['other'],
-  );
-  assert.deepEqual(
-    dropUnverifiedInstanceMoveTags(web, () => [formatInstanceMovedTag('web')]),
-    web.tags,
-  );
+  const web = { name: 'web', tags: ['ocf:repair:from:1:h1', 'other'] };
+  assert.deepEqual(listTagsOfTemporaryMove(web, { name: 'h1', tags: [] }), []);
+  assert.deepEqual(listTagsOfTemporaryMove(web, { name: 'h1', tags: [formatInstanceMovedTag('web')] }), [
+    'ocf:repair:from:1:h1',
+  ]);
 });

@@ -3,11 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
-import {
-  needsNodeCapacityQuery,
-  planRepairPass,
-  planRepairsWithTagChanges,
-} from '../../../../src/repair/rules/plan.ts';
+import { needsNodeCapacityQuery, planRepairPass } from '../../../../src/repair/rules/plan.ts';
 import { permissionContextWith } from '../../permissions/contexts.ts';
 import {
   clusterOf,
@@ -17,6 +13,7 @@ import {
   NOW,
   offliningBy,
   P,
+  planFirstAction,
   plans,
   taggedCluster,
   withEvacuation,
@@ -40,7 +37,7 @@ interface Expected extends Partial<Pick<InstanceRepairPlan, 'state' | 'action' |
   readonly because?: RegExp;
 }
 
-function assertPlan(given: Given, { because, ...expected }: Expected, planner = planRepairPass): void {
+function assertPlan(given: Given, { because, ...expected }: Expected, planner = planFirstAction): void {
   const plan = plans(clusterWith(given, given), planner).web1 ?? assert.fail('no plan');
   const repair = plan.action.kind === 'repair' ? plan.action : undefined;
   const found = { ...plan, step: repair?.step, start: repair?.start, repairId: repair?.pending.id };
@@ -51,7 +48,7 @@ function assertPlan(given: Given, { because, ...expected }: Expected, planner = 
 /** Each sentence has one or more pairs of facts and plan. */
 type Table = Readonly<Record<string, readonly (readonly [Given, Expected])[]>>;
 
-function table(subject: string, sentences: Table, planner = planRepairPass): void {
+function table(subject: string, sentences: Table, planner = planFirstAction): void {
   describe(subject, () => {
     for (const [sentence, rows] of Object.entries(sentences)) {
       it(sentence, () => {
@@ -256,7 +253,7 @@ const COMBINED: Table = {
   ],
 };
 
-table('a plan that combines tags and steps', COMBINED, planRepairsWithTagChanges);
+table('a plan that combines tags and steps', COMBINED, planRepairPass);
 
 it('a pass does not list healthy instances without repair tags, but counts them', () => {
   const { instances, healthy } = planRepairPass(clusterOf([instance('web1', HEALTHY)]), () => 'id');
@@ -434,7 +431,7 @@ table('a new repair', {
   'begins even if the policy does not allow its second step': [
     [
       { ...WITHOUT_MIRROR, primary: 'h2.lab.test', tags: [`${P}fix-storage`] },
-      { action: retag([begun('id-1', 'fix-storage')]), because: /the step after that/ },
+      { action: retag([begun('id-1', 'fix-storage')]) },
     ],
   ],
   'is not needed for a healthy instance, and waits for no job if it is not allowed': [
@@ -448,7 +445,7 @@ table('a new repair', {
   'cleans up outdated tags when no job works on the instance': [
     [
       { tags: [MAY, pending('a'), result('a', 'success')] },
-      { state: 'needs-repair', action: retag([], [pending('a')]) },
+      { state: 'needs-repair', action: retag([begun('id-1', 'failover')], [pending('a'), result('a', 'success')]) },
     ],
     [
       { tags: [MAY, pending('a'), result('a', 'success')], jobs: [job(7, RUNNING)] },

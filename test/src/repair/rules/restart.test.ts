@@ -80,8 +80,8 @@ describe('an instance that is down, and whose file does not answer on one node',
     return { ...facts, instances };
   }
 
-  it('leaves that node if it has only waited there for the lock of a dead node', () => {
-    assert.equal(next(withSilentFile(failedOver(LOCKED))), 'failover');
+  it('stays if it has waited there for the lock of a dead node', () => {
+    assert.equal(next(withSilentFile(failedOver(LOCKED))), 'start');
   });
 
   it('stays if it has run there, because the node may still send its last writes', () => {
