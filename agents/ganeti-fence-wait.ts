@@ -1,20 +1,20 @@
 // The entry point of `ganeti-fence-wait`, which decides whether to delay, refuse or allow a node's fencing.
 
-import { delayFencingAttempt } from '../src/cluster/delay-fencing.ts';
+import { runWaitDevice } from '../src/cluster/fence-wait.ts';
 import { createRealEnv } from '../src/env/real.ts';
 
 /**
- * The exit code that refuses fencing (EX_TEMPFAIL). Any other code, even from a crash, lets the fencing
- * proceed.
+ * Prints `fence` or `refuse` for the node that the first argument names. The script that has called this program
+ * ends with that line, so nothing is logged afterwards.
  */
-const EXIT_REFUSED = 75;
-
-/** Delays, refuses or allows the fencing of the node that the first argument names. */
 export async function main([node = '']: readonly string[]): Promise<void> {
+  let hasReplied = false;
   const env = createRealEnv(process.env, (level, message) => {
-    if (level !== 'debug') process.stderr.write(`${message}\n`);
+    if (level !== 'debug' && !hasReplied) process.stderr.write(`${message}\n`);
   });
 
-  const decision = await delayFencingAttempt(env, node);
-  if (decision === 'refuse') process.exitCode = EXIT_REFUSED;
+  await runWaitDevice(env, node, (outcome) => {
+    hasReplied = true;
+    process.stdout.write(`${outcome}\n`);
+  });
 }

@@ -3,6 +3,7 @@
 
 import type { Env } from '../env/env.ts';
 import { readUptimeMs } from '../env/process.ts';
+import { askPowerStatus } from '../fencing/power-status.ts';
 import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isAuthenticNodedResponse, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
@@ -61,7 +62,7 @@ const RECONNECT_PAUSE_MS = 2_000;
 const ANSWER_MS = { connect: 200, first: 700, again: 2_000 } as const;
 
 /** The outcome of one attempt: go on to the real fence device, or fail the attempt without cutting power. */
-type HoldOutcome = 'fence' | 'refuse';
+export type HoldOutcome = 'fence' | 'refuse';
 
 /** The result of one check of whether a pending fencing should be delayed. */
 interface HoldAssessment {
@@ -159,7 +160,6 @@ async function assessHoldWithBootFacts(
   const assessment = await assessHold(env, node, undefined);
   if (assessment?.decision.kind !== 'ask') return { assessment };
 
-  const { askPowerStatus } = await import('../fencing/power-status.ts');
   const [power, poll] = await Promise.all([
     askPowerStatus(env, node),
     pollNodesForMaster(env, assessment.state),

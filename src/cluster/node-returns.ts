@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { listNodesWithSilentDevices } from '../fencing/backoff.ts';
 import { readInstanceNames, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryResourcePlacement } from '../pacemaker/cib.ts';
-import { readOfflineCauseRecords, readPowerOnRecords } from '../pacemaker/return-records.ts';
+import { readOfflineCauseRecords, readPowerCutRecords } from '../pacemaker/return-records.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { askPeersAboutMaster } from './peers.ts';
 import {
@@ -30,7 +30,7 @@ export async function observeNodeReturnFacts(
   return {
     needs: readRepairState(env)?.needs,
     causes: readOfflineCauseRecords(env),
-    powerOns: readPowerOnRecords(env),
+    powerCuts: readPowerCutRecords(env),
     withSilentDevices: listNodesWithSilentDevices(env),
     followers: await listOfflineFollowers(env, ssconf, cluster),
     needsMaster: await areInstancesLeftWithoutMaster(env, ssconf, cluster),

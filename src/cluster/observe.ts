@@ -13,8 +13,7 @@ import { mapGanetiToPacemakerNames, normalizeNodeNameCase, pacemakerNameOf } fro
 import { readSsconfLinesOrEmpty, type Ssconf } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { readSimulatedFaults, type SimulatedFaults } from '../ocf/simulation.ts';
-import { readCibConfigurationFromDisk } from '../pacemaker/cib.ts';
-import { readWatchdogSeconds } from '../pacemaker/cluster-properties.ts';
+import { readWatchdogSecondsFromDisk } from '../pacemaker/cluster-properties.ts';
 import { type ClusterState, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { readFenceDeviceBans } from '../pacemaker/fence-device-bans.ts';
 import { queryCorosyncMembers, readRingAgeMs, readRingSequence } from '../pacemaker/membership.ts';
@@ -107,7 +106,7 @@ async function recordAnswer(
   const corosync = members?.kind === 'ok' ? toListed(members.value) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
 
-  const watchdogSeconds = readWatchdogSeconds(await readCibConfigurationFromDisk(env, '-watchdog-timeout"'));
+  const watchdogSeconds = await readWatchdogSecondsFromDisk(env);
   const hasWatchdog = watchdogSeconds !== undefined;
   const distrusted = hasWatchdog ? readFenceDeviceBans(env) : [];
   const brokenWatchdogs = distrusted.filter(({ fault }) => fault === 'no-reset').map(({ node }) => node);

@@ -15,7 +15,6 @@ import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG_FILE, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
 import { createStatusCache, type StatusCache } from '../health/observe.ts';
 import { runNextStepForFaultyNodes } from '../incidents/jobs.ts';
-import { cancelOverdueSwitchover } from '../incidents/pacemaker.ts';
 import { type MaintdStatusApiData, toMaintdStatusApiData } from '../monitoring/daemon-view.ts';
 import { listPendingJobs } from '../nodes/rules/jobs.ts';
 import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
@@ -301,8 +300,6 @@ interface RepairsAndFaults {
  * logged, and returned as an outcome of kind `refused`.
  */
 async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): Promise<RepairsAndFaults> {
-  await cancelOverdueSwitchover(env);
-
   let repairs: Result<RepairPassReport, RepairPassFailure> | undefined;
   try {
     repairs = await runRepairPass({

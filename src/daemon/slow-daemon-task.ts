@@ -2,13 +2,13 @@
 
 import type { Env } from '../env/env.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { findBrokenDaemon } from '../master/probe-faults.ts';
+import { findBrokenDaemon } from '../handover/probe-faults.ts';
 import { isMasterWorkDaemon, readProbedFault, recordLateAnswer } from '../state/host-faults.ts';
 import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 
 const INTERVAL_MS = 5_000;
 
-/** The longest wait for an answer. It ends before a sick master hands over its role. */
+/** The longest wait for an answer. It ends before a sick master restarts the daemon. */
 const TIMEOUT_MS = 40_000;
 
 /**

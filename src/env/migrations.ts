@@ -6,14 +6,17 @@ export function migrateDrbdState(older: unknown): object {
   return { ahead: { ...Object(recorded), ...Object(unrecorded) } };
 }
 
-const OBSOLETE_PROPERTY = /^ganeti-ha-drbd-(exempt$|guard-|stopped-|copy-)/;
+/** Matches `NAME=VALUE` of the old DRBD records, the daily limit on power-ons, and a provisional offline record. */
+const OBSOLETE_PROPERTY = /^ganeti-ha-(drbd-(exempt=|guard-|stopped-|copy-)|power-on-|offline-.* 0 0$)/;
 
 /**
  * Converts the cluster properties of version 0.2.0. An `ahead` record keeps its form, and the other DRBD records
  * list no copy. A consent stays only if it has been used; otherwise the writes that it gave up count again.
  */
 export function migrateDrbdProperties(older: unknown): object {
-  const properties = Object.entries<string>(Object(older)).filter(([name]) => !OBSOLETE_PROPERTY.test(name));
+  const properties = Object.entries<string>(Object(older)).filter(
+    (pair) => !OBSOLETE_PROPERTY.test(pair.join('=')),
+  );
   const records = properties.map(([, value]) => value.split(' '));
 
   const migrated = properties.flatMap(([name, value]) => {

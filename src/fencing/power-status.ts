@@ -16,6 +16,7 @@ import {
   parsePowerStatus,
   redactDeviceSecrets,
   resolvePlugForNode,
+  switchesOutlet,
 } from './rules.ts';
 
 /** The result of a power status query to a fence device. */
@@ -117,7 +118,7 @@ export async function readLocalFencingSetup(env: Env): Promise<FencingSetup> {
 
 /** What a node's fence devices together report about its power. */
 export interface PowerStatus {
-  /** The combined answer of the devices. `off` means that at least one says "off", and none says "on". */
+  /** The combined answer of the devices, according to `judgePower`. */
   readonly kind: FenceDeviceStatusResult['kind'];
   /**
    * Whether the cluster uses a watchdog, so that Pacemaker may take the node for dead even if all devices
@@ -134,23 +135,43 @@ export const STATUS_TIMEOUT_MS = 10_000;
 /**
  * Queries the power status from all devices with which this member would fence a node, given by its Pacemaker
  * name.
+ *
+ * @param scope With `machine`, power strips are not asked, because they cannot show that the node is on.
  */
-export async function askPowerStatus(env: Env, node: string): Promise<PowerStatus> {
+export async function askPowerStatus(
+  env: Env,
+  node: string,
+  scope: 'all' | 'machine' = 'all',
+): Promise<PowerStatus> {
   const usable = (await listUsableFenceDevices(env, node, LOCAL_TIMEOUT_MS)) ?? [];
   const { devices, hasWatchdog } = await readLocalFencingSetup(env);
 
-  const trials = await Promise.all(
-    devices
-      .filter((device) => usable.includes(device.id) && canReportPowerStatus(device) && cutsPower(device))
-      .map((device) => queryConfiguredDeviceStatus(env, device, node, STATUS_TIMEOUT_MS)),
+  const askable = devices.filter(
+    (device) => usable.includes(device.id) && canReportPowerStatus(device) && cutsPower(device),
   );
+  const ask = (asked: readonly ConfiguredDevice[]): Promise<FenceDeviceStatusResult[]> =>
+    Promise.all(asked.map((device) => queryConfiguredDeviceStatus(env, device, node, STATUS_TIMEOUT_MS)));
 
-  const kind = (['on', 'off'] as const).find((power) => trials.some((trial) => trial.kind === power));
-  return {
-    kind: kind ?? 'no-answer',
-    hasWatchdog,
-    areDevicesSilent: kind === undefined && trials.length > 0,
-  };
+  const [machine, outlets] = await Promise.all([
+    ask(askable.filter((device) => !switchesOutlet(device))),
+    ask(scope === 'all' ? askable.filter(switchesOutlet) : []),
+  ]);
+  const kind = judgePower(machine, outlets);
+  const speaking = machine.length > 0 ? machine : outlets;
+  const areDevicesSilent = kind === 'no-answer' && speaking.some((answer) => answer.kind === 'no-answer');
+  return { kind, hasWatchdog, areDevicesSilent };
+}
+
+type DeviceAnswers = readonly Pick<FenceDeviceStatusResult, 'kind'>[];
+
+/**
+ * Judges a node's power from the answers of its devices. A BMC speaks for the machine. Outlets say "off" only
+ * together, and their "on" proves nothing, because an outlet stays live while the server is off.
+ */
+export function judgePower(machine: DeviceAnswers, outlets: DeviceAnswers): FenceDeviceStatusResult['kind'] {
+  const ofMachine = (['on', 'off'] as const).find((power) => machine.some(({ kind }) => kind === power));
+  const areOutletsOff = outlets.length > 0 && outlets.every(({ kind }) => kind === 'off');
+  return ofMachine ?? (areOutletsOff ? 'off' : 'no-answer');
 }
 
 const LOCAL_TIMEOUT_MS = 5_000;

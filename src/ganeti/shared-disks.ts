@@ -7,9 +7,8 @@ import { asText } from './json.ts';
 export type SharedDisk =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'rbd'; readonly pool: string }
-  | { readonly kind: 'ext'; readonly provider: string; readonly pool: string | undefined }
-  | { readonly kind: 'blockdev'; readonly path: string }
-  | { readonly kind: 'gluster' };
+  | { readonly kind: 'ext'; readonly provider: string }
+  | { readonly kind: 'blockdev' | 'gluster' };
 
 /** The shared disks of a cluster. */
 export interface SharedDisks {
@@ -55,14 +54,8 @@ function findCephPool({ cluster, nodegroups }: GanetiConfig, disk: StoredDisk, g
   return asText(disk.params?.pool ?? groupPool);
 }
 
-/** Returns a disk parameter such as `pool` or `rbd_pool`. Other parameters are left out, as they may be secret. */
-function findProviderPool({ params }: StoredDisk): string | undefined {
-  const parameter = Object.entries(params ?? {}).find(([key]) => key.endsWith('pool'));
-  return parameter && asText(parameter[1]);
-}
-
 /** Returns where these disks of an instance in the node group `group` are kept. Local disks are left out. */
-export function locateSharedDisks(
+function locateSharedDisks(
   config: GanetiConfig,
   uuids: readonly string[],
   group: string,
@@ -77,11 +70,10 @@ export function locateSharedDisks(
       case 'rbd':
         return [{ kind: 'rbd', pool: findCephPool(config, disk, group) }];
       case 'ext':
-        return [{ kind: 'ext', provider: String(driver), pool: findProviderPool(disk) }];
+        return [{ kind: 'ext', provider: String(driver) }];
       case 'blockdev':
-        return [{ kind: 'blockdev', path: String(path) }];
       case 'gluster':
-        return [{ kind: 'gluster' }];
+        return [{ kind: disk.dev_type }];
       default:
         return [];
     }

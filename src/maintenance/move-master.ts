@@ -1,31 +1,19 @@
-// `gnt-ha switchover`: moves the master role on request, with the mechanism that also handles a faulty
-// master.
+// `gnt-ha switchover`: moves the master role on request, and waits for the result.
 
-import { readPacemakerSetup } from '../check/read-cib.ts';
-import { askPeersAndReadOwnConfigSerial } from '../cluster/peers.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
+import { observePermissionContext } from '../cluster/permission-context.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { findNodesWithState } from '../cluster/rules/snapshot.ts';
-import { listOtherOnlineCandidates } from '../cluster/rules/votes.ts';
+import { locateMaster } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
-import { SWITCHOVER_ATTEMPTS_FILE } from '../env/paths.ts';
-import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
-import { withLuxi } from '../ganeti/luxi.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
-import { type ClusterStatus, observeStatus } from '../health/observe.ts';
-import {
-  cancelOverdueSwitchover,
-  observeSwitchoverTargets,
-  requestSwitchover,
-} from '../incidents/pacemaker.ts';
+import { type HandoverSnapshot, observeHandover } from '../handover/observe.ts';
+import { closeOffers, OFFER_MS, offerRole } from '../handover/offer.ts';
+import { decideHandover } from '../handover/rules/decide.ts';
 import { findPacemakerMasters, queryResourcePlacement } from '../pacemaker/cib.ts';
-import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
 import { adviseOnPermissionRefusal } from '../permissions/rules/context.ts';
 import { MASTER_MOVE_REFUSED_MESSAGE } from '../permissions/rules/observe-only.ts';
 import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
-import { readProbedFault } from '../state/host-faults.ts';
-import { decidePlannedSwitchover, type PlannedSwitchoverFacts } from './rules/switchover-obstacles.ts';
 import {
   buildWaitAndRetryResult,
   type MaintenanceProgress,
@@ -48,7 +36,7 @@ export async function moveMasterRole(
 }
 
 function refuse(why: string): Attempt {
-  return failure(`The role was not moved. ${why}`);
+  return failure(`The role was not moved: ${why}`);
 }
 
 async function tryMove(
@@ -56,35 +44,21 @@ async function tryMove(
   wanted: string | undefined,
 ): Promise<MaintenanceProgress> {
   const { env, io, operator, options } = session;
-  const result = await observeStatus(env);
-  const status = result.value;
-  if (status === undefined || !status.snapshot.onMaster) return refuse('This node is no longer the master');
+  const place = await locateMaster(env);
+  if (place.kind !== 'self') return refuse('this node is no longer the master');
 
-  const permissionContext = { ...status.plan.permissionContext, purpose: 'person' } as const;
+  const permissionContext = await observePermissionContext(env, 'person');
   const refusal = findPermissionRefusal(permissionContext, 'move-master-role');
   if (refusal?.kind === 'observe-only') return refuse(MASTER_MOVE_REFUSED_MESSAGE);
   if (refusal !== undefined) {
-    return refuse(
-      formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOnPermissionRefusal(refusal)),
-    );
+    return refuse(formatWithRemedy(refusal.text, adviseOnPermissionRefusal(refusal)));
   }
 
-  const switchover = await observeSwitchoverTargets(env, status.snapshot.ssconf);
-  const { successors } = status;
-  if (switchover === undefined || successors === null) {
-    return refuse(
-      formatWithRemedy(
-        'Pacemaker does not manage it, or does not answer',
-        advise('Without Pacemaker, run', 'gnt-cluster master-failover', 'the next master'),
-      ),
-    );
-  }
-
-  const facts = await collectPlannedSwitchoverFacts(env, status, successors);
-  const decision = decidePlannedSwitchover({ ...facts, wanted, preferable: switchover.able });
+  const snapshot = await observeHandover(env, place.ssconf);
+  const decision = decideHandover(snapshot, { reason: 'switchover', awaits: 'all-jobs', wanted });
   if (decision.kind !== 'move') {
-    const isWaiting = decision.kind === 'wait' && options.dryRun !== true;
-    return isWaiting ? buildWaitAndRetryResult(decision.text) : refuse(decision.text);
+    const text = formatWithRemedy(decision.text, decision.remedy ?? []);
+    return decision.kind === 'wait' && options.dryRun !== true ? buildWaitAndRetryResult(text) : refuse(text);
   }
 
   const { to } = decision;
@@ -93,54 +67,13 @@ async function tryMove(
     return DONE;
   }
 
-  const step = { kind: 'switchover', to, text: `${operator} moves the master role to ${to}` } as const;
-  const requested = await requestSwitchover(env, permissionContext, step, switchover, 'switchover');
+  const text = `${operator} moves the master role to ${to}`;
+  const requested = await offerRole(env, permissionContext, snapshot, { to, text, trigger: 'switchover' });
   if (requested.kind === 'failed') return refuse(requested.message);
 
   io.print(`waiting: the master role moves to ${to}\n`);
-  return await awaitMove(session, status, to);
+  return await awaitMove(session, snapshot, to);
 }
-
-/** Queries Pacemaker, luxid and the master candidates for the facts that `decidePlannedSwitchover` needs. */
-export async function collectPlannedSwitchoverFacts(
-  env: Env,
-  { snapshot, mastersAgree }: ClusterStatus,
-  successors: PlannedSwitchoverFacts['successors'],
-): Promise<Omit<PlannedSwitchoverFacts, 'wanted' | 'preferable'>> {
-  const { ssconf, cluster } = snapshot;
-  const setup = await readPacemakerSetup(env, TIMEOUT_MS);
-  const isPromotable = setup?.agents.some(({ type }) => type === 'ganeti-master-promotable') === true;
-
-  const members = findNodesWithState(cluster, 'member');
-  const candidates = listOtherOnlineCandidates(ssconf).filter((node) => members.has(node));
-  const poll = await askPeersAndReadOwnConfigSerial(env, ssconf, [
-    { ask: 'confd', nodes: candidates, explainsSilence: true },
-    { ask: 'noded', nodes: successors.able },
-  ]);
-
-  // Do not wait for a luxid that is known to be broken, because the monitor of a sick master has little time.
-  const isLuxidBroken = snapshot.ganeti === undefined && readProbedFault(env) !== undefined;
-  const jobs = isLuxidBroken
-    ? undefined
-    : await withLuxi(env, TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
-  const isAtRest = mastersAgree === true && (await isPacemakerIdle(env));
-
-  return {
-    master: ssconf.masterNode,
-    isAtRest,
-    successors,
-    hasRule: setup?.constraints.manualFailover === true || isPromotable,
-    poll,
-    // If luxid does not answer, assume that there are no jobs, because waiting for them to end would block
-    // the switchover forever.
-    jobs: jobs?.kind === 'ok' ? jobs.value : [],
-  };
-}
-
-/**
- * How long the role may take to leave this node. After that, `cancelOverdueSwitchover` cancels the request.
- */
-const LEAVE_TIMEOUT_MS = 125_000;
 
 /** How long the whole switchover may take, including the start timeout of the role. */
 const SWITCHOVER_TIMEOUT_MS = 330_000;
@@ -152,11 +85,11 @@ const POLL_MS = 1_000;
  */
 async function awaitMove(
   { env, io }: MaintenanceSession,
-  { snapshot }: ClusterStatus,
+  { cluster, ssconf }: HandoverSnapshot,
   to: string,
 ): Promise<Attempt> {
-  const source = findNode(snapshot.cluster, snapshot.ssconf.masterNode).pacemaker?.name;
-  const target = findNode(snapshot.cluster, to).pacemaker?.name;
+  const source = findNode(cluster, ssconf.masterNode).pacemaker?.name;
+  const target = findNode(cluster, to).pacemaker?.name;
   const beganMs = env.clock.monotonic();
 
   for (;;) {
@@ -166,7 +99,6 @@ async function awaitMove(
 
     const hasMoved = holders === target && readMasterNode(env.files).value === to;
     if (hasMoved) {
-      env.files.remove(SWITCHOVER_ATTEMPTS_FILE);
       io.print(`${to} is the master now. Run Ganeti commands there.\n`);
       return DONE;
     }
@@ -179,9 +111,9 @@ async function awaitMove(
       );
     }
 
-    const timeoutMs = holders === source ? LEAVE_TIMEOUT_MS : SWITCHOVER_TIMEOUT_MS;
+    const timeoutMs = holders === source ? OFFER_MS + POLL_MS : SWITCHOVER_TIMEOUT_MS;
     if (env.clock.monotonic() - beganMs >= timeoutMs) {
-      await cancelOverdueSwitchover(env);
+      await closeOffers(env, await observeClusterForCli(env, ssconf.nodeList), ssconf.masterNode);
       return failure(
         formatWithRemedy(
           `The role has not moved to ${to} in time. A constraint may tie it to its node`,

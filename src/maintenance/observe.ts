@@ -14,6 +14,8 @@ import { resolveName } from '../ganeti/names.ts';
 import { askClockOffset } from '../ganeti/noded.ts';
 import { queryConfigValues } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import { observeHandover } from '../handover/observe.ts';
+import { decideHandover, type HandoverObstacle, listCandidates } from '../handover/rules/decide.ts';
 import type { InstanceState, NodeGuestsReport } from '../instances/facts.ts';
 import { type InstancesSnapshot, observeInstances, toPacemakerMembership } from '../instances/observe.ts';
 import { isRemoteConnectionDisabled } from '../pacemaker/attributes.ts';
@@ -113,7 +115,7 @@ export async function collectMaintenanceFacts(
     busy: busy && resyncs ? `${busy}; ${resyncs}` : busy,
     permissionContext,
     harepSuspensions: listHarepSuspensions(session, snapshot.cluster, hosted),
-    hasSuccessor: hasSuccessor(cluster, ssconf, name),
+    roleObstacle: node.isMaster ? await findRoleObstacle(session, node) : undefined,
     isNeeded: votes !== undefined && wouldLoseQuorumWithout(votes, cluster, snapshot.cluster, name),
   };
 }
@@ -162,12 +164,16 @@ function listHarepSuspensions(
   return listHarepSuspensionCommands(inherited, hosted, atMs);
 }
 
-/** Whether a master candidate other than this node is online in Pacemaker, and not in standby. */
-function hasSuccessor(cluster: ClusterSnapshot, ssconf: Ssconf, node: string): boolean {
-  const maintained = findNode(cluster, node).pacemaker;
-  return ssconf.masterCandidates
-    .map((name) => findNode(cluster, name).pacemaker)
-    .some((candidate) => candidate !== maintained && candidate?.online === true && !candidate.standby);
+/** Returns why the master role cannot leave this node. Once it is leaving, only the lack of a successor counts. */
+async function findRoleObstacle(
+  { env, ssconf, isShutdown }: NodeMaintenanceSession,
+  { standby }: NodeUnderMaintenance,
+): Promise<HandoverObstacle | undefined> {
+  const facts = await observeHandover(env, ssconf);
+  const request = { reason: 'standby', awaits: 'all-jobs' } as const;
+
+  const decision = standby || isShutdown ? listCandidates(facts, request) : decideHandover(facts, request);
+  return 'text' in decision ? decision : undefined;
 }
 
 /**

@@ -1,8 +1,7 @@
 // Makes a node that has missed a master failover accept the node on which Pacemaker runs the master role.
 //
 // The node decides by itself, from answers over the primary network, and marks its own configuration as outdated.
-// In `claim.ts`, a node without that network is asked before a failover, and its configuration stays valid.
-// docs/internals/master.md compares the two.
+// See docs/internals/master.md.
 
 import { askPeersAboutMaster, readOwnConfigSerial } from '../cluster/peers.ts';
 import { isMasterMissingFromCandidates } from '../cluster/rules/config-forks.ts';
@@ -114,10 +113,7 @@ async function yieldTo(
   markConfigOutdated(env, Math.max(...serials, (readOwnConfigSerial(env) ?? 0) + 1));
 
   const wasMaster = self.ssconf.masterNode === self.me;
-  const followed = await acceptOtherNodeAsMaster(env, readPermissionContextFromTags(env), {
-    master,
-    wasMaster,
-  });
+  const followed = await acceptOtherNodeAsMaster(env, readPermissionContextFromTags(env), master, wasMaster);
   if (followed.kind === 'failed') {
     const text = `${master} is the master, but this node could not give way to it: ${followed.message}`;
     logAndStoreOneTimeProblem(env, { code: Reason.masterDaemonsNotStopped, text });

@@ -6,18 +6,13 @@ import { observePermissionContext } from '../cluster/permission-context.ts';
 import { isNodeHealthyMember } from '../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../cluster/rules/node.ts';
 import { resolveNodePassSettings } from '../cluster/rules/pass-settings.ts';
-import {
-  determineOutageCause,
-  findLastSuccessMs,
-  findPowerOnSinceFencing,
-} from '../cluster/rules/power-history.ts';
+import { findLastSuccessMs, findPowerOnSinceFencing } from '../cluster/rules/power-history.ts';
 import {
   type ClusterSnapshot,
   hasQuorum,
   type NodeReturnFacts,
   type NodesSnapshot,
 } from '../cluster/rules/snapshot.ts';
-import { failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { recordPowerStatusOfNode } from '../fencing/backoff.ts';
 import { askPowerStatus } from '../fencing/power-status.ts';
@@ -25,15 +20,11 @@ import { queryNodeOffliningJobs } from '../ganeti/jobs.ts';
 import type { LuxiSession } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
-import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import {
   formatOfflineCausePropertyName,
   formatOfflineCauseRecord,
-  formatPowerOnPropertyName,
-  isProvisionalRecord,
-  type OfflineCause,
+  formatPowerCutPropertyName,
   type OfflineCauseRecord,
-  PROVISIONAL_RECORD,
 } from '../pacemaker/return-records.ts';
 import { restorePower } from '../permissions/power.ts';
 import { deleteProperties, setProperty } from '../permissions/records.ts';
@@ -42,7 +33,7 @@ import { PROPERTY_WRITE_TIMEOUT_MS } from '../permissions/stored-overrides.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { hasUnfinishedJob } from './rules/jobs.ts';
 import { planNodePass } from './rules/plan.ts';
-import { decidePowerOn, findPowerOnBegunMs, isSilentSinceFencing } from './rules/power-on.ts';
+import { decidePowerOn, isSilentSinceFencing } from './rules/power-on.ts';
 import { determineOfflineCause, findOfflineCause, isReturnWanted } from './rules/returns.ts';
 
 interface PowerOnRequest {
@@ -61,9 +52,6 @@ const POWER_ON_WAIT_MS = 8_000;
  */
 const RECORD_AFTER_MS = 30 * 60_000;
 
-/** How long the membership must be unchanged before a shutdown or a manual fencing is recorded. */
-const SHUTDOWN_SETTLES_MS = 60_000;
-
 /**
  * Switches on the fenced nodes whose return is due. In a healthy cluster, no external program is run.
  *
@@ -78,7 +66,7 @@ export async function switchOnFencedNodes(
   if (!mayAct || chooseResponsibleNode(ssconf, cluster) !== me) return false;
 
   const returns = await observeNodeReturnFacts(env, ssconf, cluster);
-  if (me === ssconf.masterNode) await updateProvisionalRecords(request, cluster, returns);
+  if (me === ssconf.masterNode) await deleteEndedRecords(request, cluster, returns);
   if (me !== ssconf.masterNode && !returns.needsMaster) return false;
   if (!cluster.states.some((state) => needsAttention(state, request, returns))) return false;
 
@@ -114,8 +102,7 @@ function needsAttention(
 ): boolean {
   const settings = resolveNodePassSettings(ssconf.clusterTags, ssconf.nodeList.length);
   const isOffline = ssconf.offlineNodes.includes(state.node);
-  const isUnrecorded =
-    isOffline && !returns.causes.some((record) => record.node === state.node && !isProvisionalRecord(record));
+  const isUnrecorded = isOffline && !returns.causes.some((record) => record.node === state.node);
 
   if (isReturnWanted(state, { ssconf, settings, returns })) {
     const isStillOff = isSilentSinceFencing(state) && findPowerOnSinceFencing(state) === undefined;
@@ -126,68 +113,20 @@ function needsAttention(
   return isUnrecorded && nowMs - (findLastSuccessMs(state.fencings) ?? nowMs) >= RECORD_AFTER_MS;
 }
 
-/**
- * Records the nodes that an administrator has shut down or fenced, and deletes the other records of online
- * nodes. After a cold start, Pacemaker fences such a node like one that was lost.
- * Scenario: `a-node-that-was-fenced-by-hand-stays-off-after-a-cold-start`.
- * Scenario: `a-node-that-was-shut-down-stays-off-after-a-cold-start`.
- */
-async function updateProvisionalRecords(
+/** Deletes the records of the nodes whose outage is over, so that they cannot count for the next one. */
+async function deleteEndedRecords(
   { env, ssconf }: PowerOnRequest,
-  cluster: ClusterSnapshot,
-  { causes }: NodeReturnFacts,
+  { states }: ClusterSnapshot,
+  { causes, powerCuts }: NodeReturnFacts,
 ): Promise<void> {
-  const isOnline = ({ node }: { readonly node: string }): boolean => !ssconf.offlineNodes.includes(node);
+  const online = causes.map(({ node }) => node).filter((node) => !ssconf.offlineNodes.includes(node));
+  const back = states
+    .filter(({ state }) => state === 'member')
+    .map(({ pacemaker }) => pacemaker?.name ?? '')
+    .filter((name) => name in powerCuts);
 
-  for (const record of causes.filter(isOnline)) {
-    const mayBeOff =
-      ssconf.nodeList.includes(record.node) &&
-      isAbsentOrBeingFenced(findNode(cluster, record.node), env.clock.now());
-    if (mayBeOff && isProvisionalRecord(record)) continue;
-
-    const property = formatOfflineCausePropertyName(record.node);
-    warnIfFailed(env, await deleteProperties(env, [property], PROPERTY_WRITE_TIMEOUT_MS));
-  }
-
-  // The record waits for a stable membership, so that a shutdown of the whole cluster leaves none.
-  for (const state of cluster.states) {
-    const { node } = state;
-    const recorded = causes.find((record) => record.node === node)?.cause;
-    const cause = findUnrecordedIntent(state, isOnline(state), recorded);
-    if (cause !== undefined && !hasRingChangedWithin(env, SHUTDOWN_SETTLES_MS)) {
-      await storeCause(env, { node, cause, ...PROVISIONAL_RECORD });
-    }
-  }
-}
-
-/** Whether the node is no member, or is about to leave because it is being fenced. */
-function isAbsentOrBeingFenced({ state, fencings }: ClusterNode, nowMs: number): boolean {
-  const isBeingFenced = fencings.some(
-    ({ status, completedMs = nowMs }) =>
-      status !== 'failed' && Math.abs(nowMs - completedMs) < SHUTDOWN_SETTLES_MS,
-  );
-  return state !== 'member' || isBeingFenced;
-}
-
-/**
- * Records that an administrator fences a node, so that it stays off even if the cluster loses power next.
- * Scenario: `a-node-that-was-fenced-by-hand-just-before-a-power-cut-stays-off`.
- */
-export function recordFencingByHand(env: Env, node: string): Promise<void> {
-  return storeCause(env, { node, cause: 'fenced-by-hand', ...PROVISIONAL_RECORD });
-}
-
-/** Returns how an administrator has switched the node off, unless its record already keeps it off. */
-function findUnrecordedIntent(
-  state: ClusterNode,
-  isOnline: boolean,
-  recorded: OfflineCause | undefined,
-): OfflineCause | undefined {
-  if (recorded !== undefined && recorded !== 'lost') return undefined;
-  if (state.state === 'left') return isOnline ? 'down' : undefined;
-
-  const cause = determineOutageCause(state.fencings);
-  return isSilentSinceFencing(state) && cause === 'fenced-by-hand' ? cause : undefined;
+  const names = [...online.map(formatOfflineCausePropertyName), ...back.map(formatPowerCutPropertyName)];
+  warnIfFailed(env, await deleteProperties(env, names, PROPERTY_WRITE_TIMEOUT_MS));
 }
 
 async function storeCause(env: Env, record: OfflineCauseRecord): Promise<void> {
@@ -254,18 +193,10 @@ async function switchOn(env: Env, snapshot: NodesSnapshot, state: ClusterNode, t
   const permissionContext = await observePermissionContext(env, 'automatic');
   if (!isAllowed(permissionContext, 'power-on')) return;
 
-  // The record comes first, because an attempt that is not counted could be repeated after each fencing.
-  if (findPowerOnBegunMs(state, snapshot) === undefined) {
-    const time = String(Math.floor(env.clock.now()));
-    const recorded = await setProperty(env, formatPowerOnPropertyName(node), time, PROPERTY_WRITE_TIMEOUT_MS);
-    if (recorded.kind === 'failed') return warnIfFailed(env, recorded, `${node} was not switched on: `);
-  }
-
   // Even a failed attempt ends the proof of fencing for an online node, and only a working device can renew it.
-  const attempt =
-    power.kind === 'no-answer' && !snapshot.ssconf.offlineNodes.includes(node)
-      ? failure('no fence device answers for it')
-      : await restorePower(env, permissionContext, name, POWER_ON_WAIT_MS);
+  if (power.kind === 'no-answer' && !snapshot.ssconf.offlineNodes.includes(node)) return;
+
+  const attempt = await restorePower(env, permissionContext, name, POWER_ON_WAIT_MS);
   warnIfFailed(env, attempt, `${node} is not known to be switched on: `);
   openEventLog(env, 'monitor').add({ event: 'power-on-requested', node, because: `it ${text}` });
 }

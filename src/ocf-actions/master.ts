@@ -362,7 +362,7 @@ async function startBeforeDeadline(context: ActionContext, deadline: Deadline): 
 
 async function attemptStart(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
-  const plan = await awaitAgreedStartPlan(context, deadline);
+  const plan = await awaitStartPlan(context, deadline);
   const { master } = plan;
   if (!('me' in master)) {
     return toActionFailure(describeIdentityLookupFailure(master, 'the master role was not taken'));
@@ -418,22 +418,6 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
   const self = { me, ssconf };
   const steps = await gatherRoleFactsAndDecide(context, (facts) => decideDaemonRestart(facts, self));
   return await applyStart(context, self, steps, deadline);
-}
-
-/** Plans the start of the master role, and obtains the consent that the plan needs. */
-async function awaitAgreedStartPlan(context: ActionContext, deadline: Deadline): Promise<StartPlan> {
-  const first = await awaitStartPlan(context, deadline);
-  if (first.consent === undefined || !('me' in first.master)) return first;
-
-  const { describeMissingConsent, obtainConsent } = await import('../master/claim.ts');
-  const hasConsent = await obtainConsent(context, first.master, first.consent, deadline);
-
-  // Plan again, because the cluster may have changed during the wait.
-  const plan = await awaitStartPlan(context, deadline);
-  if (plan.consent === undefined) return plan;
-
-  const isAgreed = hasConsent && JSON.stringify(plan.consent) === JSON.stringify(first.consent);
-  return isAgreed ? plan : { ...plan, actions: [], refusal: describeMissingConsent(plan.consent) };
 }
 
 /**

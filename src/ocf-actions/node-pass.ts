@@ -10,8 +10,8 @@ import { observeClusterForAgent } from '../cluster/observe.ts';
 import {
   findUnwritableDirectory,
   hasLostPrimaryNetwork,
+  isOfferOpen,
   readHostFaultAttribute,
-  readMasterHandoverAttribute,
 } from '../cluster/rules/host-fault-attributes.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readNodeStateNeededToMarkOffline } from '../cluster/rules/pass-settings.ts';
@@ -33,6 +33,7 @@ import {
 import { shortenUdpTimeoutForFencedHosts } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf, type SsconfResult } from '../ganeti/ssconf.ts';
+import { type BrokenDaemon, findBrokenDaemon, findLastingFault } from '../handover/probe-faults.ts';
 import { ensureGanetiDefaultsBlock } from '../master/defaults.ts';
 import {
   followPacemakersMaster,
@@ -41,7 +42,6 @@ import {
 } from '../master/follow.ts';
 import { disableNoVotingMode, mayControlMasterDaemons, updateNoVotingMode } from '../master/no-voting.ts';
 import { gatherRoleFactsAndDecide } from '../master/observe.ts';
-import { type BrokenDaemon, findBrokenDaemon, findLastingFault } from '../master/probe-faults.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import {
   decideRoleAndDaemonCleanup,
@@ -236,20 +236,18 @@ async function handleSickness(
 
   const isMaster = status.kind === 'master';
   const isMarkedSick = readHostFaultAttribute(findNode(cluster, me).pacemaker) !== undefined;
-  const hasOpenOffer =
-    isMaster &&
-    cluster.states.some(({ pacemaker }) => readMasterHandoverAttribute(pacemaker)?.word === 'open');
+  const hasOpenOffer = isMaster && cluster.states.some(({ pacemaker }) => isOfferOpen(pacemaker));
   const hasWork = sickness !== undefined || isMarkedSick || hasOpenOffer;
   if (!hasWork || trigger !== 'monitor') {
     return { reasons: [], needsRecheck: hasWork || readProbedFault(env) !== undefined };
   }
 
-  const { reportHostFaultAndHandOverMaster } = await import('../maintenance/sick-master.ts');
-  const problem = await reportHostFaultAndHandOverMaster(env, cluster, { me, isMaster, sickness });
+  const { reportHostFaultAndHandOverMaster } = await import('../handover/sick-master.ts');
+  const problem = await reportHostFaultAndHandOverMaster({ ...pass, cluster, isMaster, sickness });
   return { reasons: [probed?.problem, problem].filter((found) => found !== undefined), needsRecheck: true };
 }
 
-/** Removes what keeps the master role from moving: a member without its primary network, or a failed start. */
+/** Removes what keeps the master role from moving: a master without its primary network, or a failed start. */
 async function prepareSuccession(pass: NodePass, cluster?: ClusterSnapshot): Promise<PartReport> {
   const { env, ssconf, trigger } = pass;
   if (cluster?.answer.kind !== 'ok') return { reasons: [], needsRecheck: false };
@@ -260,15 +258,10 @@ async function prepareSuccession(pass: NodePass, cluster?: ClusterSnapshot): Pro
     await retryFailedStart(pass, cluster);
   }
 
-  if (hasLostPrimaryNetwork(findNode(cluster, pass.me).pacemaker)) {
-    const { answerClaim } = await import('../master/claim.ts');
-    await answerClaim(env, pass, cluster);
-  }
-
   const isMasterCutOff = hasLostPrimaryNetwork(findNode(cluster, ssconf.masterNode).pacemaker);
   if (isMasterCutOff && trigger === 'monitor') {
-    const { replaceCutOffMaster } = await import('../maintenance/cut-off-master.ts');
-    const problem = await replaceCutOffMaster(pass, cluster);
+    const { fenceCutOffMaster } = await import('../handover/cut-off-master.ts');
+    const problem = await fenceCutOffMaster(pass, cluster);
     if (problem !== undefined) return { reasons: [problem], needsRecheck: true };
   }
 

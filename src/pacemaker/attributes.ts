@@ -31,11 +31,8 @@ export const GUESTS_ENDED_ATTRIBUTE = 'ganeti-guests-ended';
 /** The attribute that a node has while a fault of a disk, a daemon or the network makes it unfit as master. */
 export const UNHEALTHY_NODE_ATTRIBUTE = 'ganeti-sick';
 
-/** The attribute by which an unhealthy master hands over the master role. It is set on both nodes. */
+/** The attribute that records an attempt to hand over the master role. It is set on both nodes. */
 export const MASTER_HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
-
-/** The attribute by which a successor claims the master role. A cut-off member consents by copying it. */
-export const MASTER_CLAIM_ATTRIBUTE = 'ganeti-master-claim';
 
 /** The attribute of a node that has been in a majority since its Pacemaker started. See `hasAllEntries`. */
 export const SEEN_MAJORITY_ATTRIBUTE = 'ganeti-seen-majority';

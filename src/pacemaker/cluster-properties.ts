@@ -1,6 +1,7 @@
 // Reads Pacemaker's own cluster properties from its configuration, under their old and their new names.
 
-import { parseSeconds, readNvpairs } from './cib.ts';
+import type { Env } from '../env/env.ts';
+import { parseSeconds, readCibConfigurationFromDisk, readNvpairs } from './cib.ts';
 import { childOf, type XmlElement } from './xml.ts';
 
 /**
@@ -55,4 +56,9 @@ export function readClusterProperties(
 export function readWatchdogSeconds(configuration: XmlElement | undefined): number | undefined {
   const text = readClusterProperties(configuration)['stonith-watchdog-timeout'] ?? '0';
   return Number.parseInt(text, 10) === 0 ? undefined : (parseSeconds(text) ?? 0);
+}
+
+/** Like `readWatchdogSeconds`, for the CIB on disk. Without a watchdog, the file is not parsed. */
+export async function readWatchdogSecondsFromDisk(env: Env): Promise<number | undefined> {
+  return readWatchdogSeconds(await readCibConfigurationFromDisk(env, '-watchdog-timeout"'));
 }

@@ -1,6 +1,6 @@
-// Records why each offline node was marked offline, and when each node was last switched on automatically.
-// The records are cluster properties, because they must outlast their sources: Ganeti archives a job after six
-// hours, and a cold start empties the fencing history.
+// Records why each offline node was marked offline, and which fencing has last cut the power of each node. The
+// records are cluster properties, because they must outlast their sources: Ganeti archives a job after six hours,
+// and the fencing history does not tell whether a node still had power.
 
 import type { Env } from '../env/env.ts';
 import { readPropertiesFromDisk } from './cib.ts';
@@ -32,13 +32,6 @@ export interface OfflineCauseRecord {
   readonly job: number;
 }
 
-/** Marks the record of a node that is off on purpose, whatever its offline flag. No real node has this serial. */
-export const PROVISIONAL_RECORD = { serial: 0, job: 0 } as const;
-
-export function isProvisionalRecord(record: OfflineCauseRecord): boolean {
-  return record.serial === PROVISIONAL_RECORD.serial;
-}
-
 /** Returns the name of the cluster property with the record of a node, given by its name in Ganeti. */
 export function formatOfflineCausePropertyName(node: string): string {
   return PREFIX + node;
@@ -57,20 +50,18 @@ export function readOfflineCauseRecords(env: Env): readonly OfflineCauseRecord[]
   });
 }
 
-const POWER_ON_PREFIX = 'ganeti-ha-power-on-';
+const POWER_CUT_PREFIX = 'ganeti-ha-power-cut-';
 
-/** The record of the last automatic attempt to switch a node on. */
-export interface PowerOnRecord {
-  readonly node: string;
-  readonly atMs: number;
+/** When a fencing has last cut the power of each node, by its name in Pacemaker. */
+export type PowerCutRecords = Readonly<Record<string, number>>;
+
+export function formatPowerCutPropertyName(node: string): string {
+  return POWER_CUT_PREFIX + node;
 }
 
-/** Returns the name of the cluster property with the time of a node's last automatic power-on. */
-export function formatPowerOnPropertyName(node: string): string {
-  return POWER_ON_PREFIX + node;
-}
-
-/** Returns the records of power-ons in the CIB on disk. */
-export function readPowerOnRecords(env: Env): readonly PowerOnRecord[] {
-  return readPropertiesFromDisk(env, POWER_ON_PREFIX).map(([node, value]) => ({ node, atMs: Number(value) }));
+/** Returns the records of power cuts in the CIB on disk. */
+export function readPowerCutRecords(env: Env): PowerCutRecords {
+  return Object.fromEntries(
+    readPropertiesFromDisk(env, POWER_CUT_PREFIX).map(([node, ms]) => [node, Number(ms)]),
+  );
 }

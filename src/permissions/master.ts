@@ -107,7 +107,8 @@ const FOLLOW_BUDGET_MS = { starting: 6_000, running: 12_000 } as const;
 export function acceptOtherNodeAsMaster(
   env: Env,
   permissionContext: PermissionContextFor<'follow-master'>,
-  { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
+  master: string,
+  wasMaster: boolean,
 ): Promise<Attempt> {
   return runIfAllowed(env, permissionContext, 'follow-master', async () => {
     // Write the new master's name to ssconf first, so that no master daemon can start here again.

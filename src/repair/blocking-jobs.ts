@@ -218,7 +218,11 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   /** Removes the job filter once the recovered guests have had time to boot, or after `MAX_HOLD_MS`. */
   async #releaseBackupsIfDue({ call, recovery, queue }: RunContext): Promise<void> {
     const nowMs = this.#env.clock.monotonic();
-    if (recovery.length + queue.stranded.length > 0) this.#recoveringMs = nowMs;
+
+    // Scenario: `the-next-backup-waits-for-the-readmission-of-a-needed-node`.
+    if (recovery.length + queue.stranded.length > 0 || this.#recovery.isNodeAwaited) {
+      this.#recoveringMs = nowMs;
+    }
     if (this.#heldSinceMs === undefined) return;
 
     const isRecoveryOver = nowMs - this.#recoveringMs > BOOT_MS;

@@ -88,7 +88,7 @@ function buildRateLimits(
   target: string | undefined,
   { limits }: StepContext,
 ): Readonly<Record<string, number>> {
-  const name = `gnt-ha failovers on ${template}`;
+  const name = ['gnt-ha failovers', template].join(' on ');
   const rateLimits = { [name]: limits.cluster };
   if (target !== undefined) rateLimits[`${name} to ${target}`] = limits.node;
   return rateLimits;

@@ -104,6 +104,8 @@ interface ProbedFault {
   readonly lastMs: number;
   /** When the daemons last answered a probe with a longer timeout. */
   readonly answeredMs?: number;
+  /** When the daemon was restarted since it last passed its probe. */
+  readonly restartsMs?: readonly number[];
 }
 
 /** The age at which a failed probe is forgotten. No probes run during a standby, for example. */
@@ -116,6 +118,7 @@ export function readProbedFault(env: Env): ProbedFault | undefined {
     sinceMs: isNumber,
     lastMs: isNumber,
     answeredMs: makeValidatorOptional(isNumber),
+    restartsMs: makeValidatorOptional(Array.isArray),
   });
   return fault !== undefined && (readUptimeMs(env) ?? 0) - fault.lastMs < PROBE_VALID_MS ? fault : undefined;
 }
@@ -129,9 +132,16 @@ export function trackProbedFault(env: Env, part: HostFaultLocation | undefined):
   }
 
   const lastMs = readUptimeMs(env) ?? 0;
-  const sinceMs = before?.part === part ? before.sinceMs : lastMs;
-  env.files.write(PROBED_FAULT_FILE, JSON.stringify({ ...before, part, sinceMs, lastMs }));
-  return lastMs - sinceMs;
+  const fault = before?.part === part ? before : { part, sinceMs: lastMs, answeredMs: before?.answeredMs };
+  env.files.write(PROBED_FAULT_FILE, JSON.stringify({ ...fault, lastMs }));
+  return lastMs - fault.sinceMs;
+}
+
+/** Records that the daemon which fails its probes is being restarted. */
+export function recordRestart(env: Env): void {
+  const fault = readProbedFault(env);
+  const restartsMs = [...(fault?.restartsMs ?? []), readUptimeMs(env)].slice(-10);
+  env.files.write(PROBED_FAULT_FILE, JSON.stringify({ ...fault, restartsMs }));
 }
 
 /** For how long a late answer shows that a daemon is not hung. */

@@ -59,7 +59,9 @@ const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegE
 const PREFIXES = [...JOINED_TAGS.map(([prefix]) => prefix), 'ocf:web:', 'ocf:repair:'];
 
 function findInCode(files: string, pattern: RegExp): readonly string[] {
-  return filesOf(files).flatMap((file) => [...readText(file).matchAll(pattern)].map(([, text = '']) => text));
+  // The migrations name the tags of earlier versions.
+  const current = filesOf(files).filter((file) => file !== 'src/env/migrations.ts');
+  return current.flatMap((file) => [...readText(file).matchAll(pattern)].map(([, text = '']) => text));
 }
 
 /** Returns each tag of the code, up to its value and without a colon at its end. */

@@ -93,7 +93,7 @@ describe('outside src/permissions and the changes folders', () => {
       `check/ask-nodes cluster/delay-fencing cluster/peers ganeti/node-requirements ganeti/probes health/ask-nodes
       incidents/ask-nodes instances/ask-nodes maintenance/ceph repair/hung-nodes report/fencing-reason`,
       // They exchange our own records.
-      'incidents/report-store report/logbook shunning/lists',
+      'report/logbook shunning/lists',
     );
   });
 

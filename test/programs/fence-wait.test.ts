@@ -21,11 +21,12 @@ const level = (node: string, devices: string): string =>
 const WHOLE = level('h3', 'ganeti-wait-1,bmc');
 
 const CASES = [
-  ['refuses if the binary says so', 'off', WHOLE, 'exit 75', 1],
-  ['lets the device follow if the binary says so', 'off', WHOLE, 'exit 0', 0],
+  ['refuses if the binary says so', 'off', WHOLE, 'echo refuse', 1],
+  ['lets the device follow if the binary says so', 'off', WHOLE, 'echo fence', 0],
   ['lets the device follow if the binary crashes', 'off', WHOLE, 'exit 1', 0],
-  ['lets the device follow if the binary hangs', 'off', WHOLE, 'sleep 20; exit 75', 0],
-  ['never holds back "on"', 'on', WHOLE, 'exit 75', 0],
+  ['lets the device follow if the binary hangs', 'off', WHOLE, 'sleep 3; echo refuse', 0],
+  ['does not wait for a binary that goes on after its answer', 'off', WHOLE, 'echo refuse; sleep 3', 1],
+  ['never holds back "on"', 'on', WHOLE, 'echo refuse', 0],
   ['fails for a node without a level', 'off', level('h33', 'ganeti-wait-1,bmc'), 'exit 0', 1],
   ['fails if it is alone in a level', 'off', level('h3', 'ganeti-wait-1') + WHOLE, 'exit 0', 1],
   [
@@ -44,7 +45,11 @@ describe('fence_ganeti_wait', () => {
         writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
       }
       const input = `action=${action}\nnodename=h3\nlevel=1\n`;
-      const { status } = spawnSync('sh', ['-c', SCRIPT], { input, env: { PATH: `${folder}:/usr/bin:/bin` } });
+      const { status } = spawnSync('sh', ['-c', SCRIPT], {
+        input,
+        stdio: ['pipe', 'ignore', 'ignore'],
+        env: { PATH: `${folder}:/usr/bin:/bin` },
+      });
       assert.equal(status, expected);
     });
   }

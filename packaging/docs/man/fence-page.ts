@@ -52,7 +52,7 @@ export function fenceWaitPage({ version, date }: Edition): string {
     `${name} \\- delays the fencing of a Ganeti node that may return\n`,
     heading('DESCRIPTION'),
     paragraph(
-      'This agent does not control power. gnt-ha setup puts it before the real device in each fencing level. It delays fencing during a pause, and while the node may return. It fails if no real device follows it.',
+      'This agent does not control power. gnt-ha setup puts it before the real device in each fencing level. It delays fencing during a pause, and while the node may return, unless the cluster has a watchdog. It also asks whether the node has power, because only a node whose power the fencing has cut is switched on automatically. It fails if no real device follows it.',
     ),
     heading('PARAMETERS'),
     entry('level', ['The number in the name of the device, which must be ganeti-wait-NUMBER.']),

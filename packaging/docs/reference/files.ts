@@ -139,7 +139,6 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.MASTER_IP_MISSING_FILE,
       paths.FAILED_MASTER_START_FILE,
       paths.SWITCHOVER_BEGUN_FILE,
-      paths.SWITCHOVER_ATTEMPTS_FILE,
     ],
     ['When `gnt-ha resume --accept-old-config` was run.', paths.OLD_GANETI_CONFIG_ACCEPTED_AT_FILE],
     [
@@ -237,7 +236,6 @@ const CIB_ENTRIES = {
   'ganeti-name': 'The name of the node in Ganeti, if it differs.',
   'ganeti-master-*': 'Whether the node may take the master role, and recent moves of that role.',
   'ganeti-queue-drained': 'A switchover has drained the job queue.',
-  'ganeti-master-claim': "A successor's claim, or a cut-off node's consent.",
   'ganeti-given-way-to': 'The working master to which this returning master has given way.',
   'ganeti-sick': 'When the node became unable to work as master.',
   'ganeti-going-down': 'The node is about to shut down.',
@@ -275,7 +273,7 @@ export function filesPage(): string {
     '## nftables tables',
     definitions(['table', 'purpose'], NFT_TABLES),
     '## State in Pacemaker',
-    'The property set `ganeti-ha-orders` holds cluster-wide records, such as pauses and outdated DRBD copies. Each constraint `ganeti-ha-distrust-*` records a fence device that is known to be wrong. ganeti-ha also uses these node attributes:',
+    'The property set `ganeti-ha-orders` holds cluster-wide records, such as pauses, power cuts and the list of good DRBD copies. Each constraint `ganeti-ha-distrust-*` records a fence device that is known to be wrong. ganeti-ha also uses these node attributes:',
     definitions(['attribute', 'meaning'], CIB_ENTRIES),
   );
 }

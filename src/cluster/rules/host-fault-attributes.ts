@@ -1,25 +1,23 @@
 // Reads the node attributes that report a local fault (of a disk, a daemon or the primary network),
-// and those that track the handover of the master role away from a faulty master.
+// and those that track the handover of the master role.
 
 import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { HOST_FAULT_LOCATIONS, type HostFaultLocation } from '../../state/host-faults.ts';
 
-/** A node attribute of the form `SECONDS:WORD` or `SECONDS:WORD:SERIAL`. */
+/** A node attribute of the form `SECONDS:WORD`. */
 interface NodeMark<Word> {
   /** When the attribute was set, in milliseconds since the epoch. */
   readonly atMs: number;
   readonly word: Word;
-  /** The serial of the node's configuration. */
-  readonly serial?: number;
 }
 
 function readMark<Word>(value: string | undefined, words: readonly Word[]): NodeMark<Word> | undefined {
-  const [, seconds, text, serial] = /^(\d+):([^:]+)(?::(\d+))?$/.exec(value ?? '') ?? [];
+  const [, seconds, text] = /^(\d+):(.+)$/.exec(value ?? '') ?? [];
   const word = words.find((known) => known === text);
   if (word === undefined) return undefined;
 
-  return { atMs: 1_000 * Number(seconds), word, ...(serial !== undefined && { serial: Number(serial) }) };
+  return { atMs: 1_000 * Number(seconds), word };
 }
 
 /** Returns the fault that a node reports, if any: which part is broken, and since when. */
@@ -44,22 +42,21 @@ export function hasLostPrimaryNetwork(node: PacemakerNode | undefined): boolean 
 }
 
 /**
- * Reads the node attribute that tracks a handover of the master role away from a faulty master. Its time is
- * when the node gave up the role or was offered it.
- * - `open`: the node has been offered the role, and Pacemaker may still move it there.
+ * Reads the node attribute that tracks a handover of the master role. Its time is when the node gave up the role
+ * or was offered it.
+ * - `open`: the node has been offered the role because of a fault, and Pacemaker may still move it there.
+ * - `asked`: the same, at the request of an administrator. Such an offer does not count as an attempt.
  * - `fence`: the node is a master without its primary network, and asks its successor to fence it.
- * - `move`: such a master must keep its power, and asks a successor that has its serial to take the role.
- * - `over`: no offer to the node is pending.
+ * - `over`: the node has taken part in an attempt that has ended.
  */
 export function readMasterHandoverAttribute(
   node: PacemakerNode | undefined,
-): NodeMark<'open' | 'fence' | 'move' | 'over'> | undefined {
-  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['open', 'fence', 'move', 'over'] as const);
+): NodeMark<'open' | 'asked' | 'fence' | 'over'> | undefined {
+  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['open', 'asked', 'fence', 'over'] as const);
 }
 
-/** Returns the request of a master without its primary network to be replaced, if it has made one. */
-export function readReplacementRequest(
-  node: PacemakerNode | undefined,
-): NodeMark<'fence' | 'move'> | undefined {
-  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['fence', 'move'] as const);
+/** Whether the node has been offered the master role, and that offer has yet to be closed. */
+export function isOfferOpen(node: PacemakerNode | undefined): boolean {
+  const word = readMasterHandoverAttribute(node)?.word;
+  return word === 'open' || word === 'asked';
 }

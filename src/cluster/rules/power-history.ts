@@ -2,7 +2,7 @@
 
 import type { FenceEvent } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing, parseFencingRequester } from '../../pacemaker/fencing.ts';
-import type { OfflineCause } from '../../pacemaker/return-records.ts';
+import type { OfflineCause, PowerCutRecords } from '../../pacemaker/return-records.ts';
 import type { ClusterNode } from './node.ts';
 
 /**
@@ -20,17 +20,55 @@ export function findLastSuccessMs(events: readonly FenceEvent[]): number | undef
 export function determineOutageCause(
   fencings: readonly FenceEvent[],
 ): Extract<OfflineCause, 'lost' | 'down' | 'fenced-by-hand'> {
-  // The fencing of a missing node only renews the proof of an earlier fencing.
-  const original = fencings.filter(({ client }) => parseFencingRequester(client) !== 'missing');
+  const original = listOriginalFencings(fencings);
   const lastMs = findLastSuccessMs(original);
   if (lastMs === undefined) return 'down';
 
   // A request that has failed counts too. It shows what its author wanted, and may have cut the power.
-  const requesters = original
-    .filter(({ completedMs = lastMs }) => completedMs >= lastMs - SAME_OUTAGE_MS)
-    .map(({ client }) => parseFencingRequester(client));
-  if (requesters.includes('person')) return 'fenced-by-hand';
-  return requesters.every((requester) => requester === 'pacemaker') ? 'lost' : 'down';
+  const requests = original.filter(({ completedMs = lastMs }) => completedMs >= lastMs - SAME_OUTAGE_MS);
+  if (requests.some(({ client }) => parseFencingRequester(client) === 'person')) return 'fenced-by-hand';
+  return requests.every(isRequestedByCluster) ? 'lost' : 'down';
+}
+
+/** Whether the cluster has asked for this fencing by itself, and not because of something that a person did. */
+export function isRequestedByCluster({ client }: FenceEvent): boolean {
+  return ['pacemaker', 'fault', 'missing'].includes(parseFencingRequester(client));
+}
+
+/** Leaves out the fencings of a missing node, which only renew the proof of an earlier one. */
+function listOriginalFencings(fencings: readonly FenceEvent[]): readonly FenceEvent[] {
+  return fencings.filter(({ client }) => parseFencingRequester(client) !== 'missing');
+}
+
+/** For how long after a fencing its node may be switched on automatically. Later, an administrator decides. */
+export const POWER_ON_WINDOW_MS = 30 * 60_000;
+
+/** How long after a fencing the record of its power cut may still be on its way. */
+const RECORD_DUE_MS = 30_000;
+
+/**
+ * Says whether a fencing has cut the power of the node in its present outage.
+ * - `recent`: it has, within `POWER_ON_WINDOW_MS`.
+ * - `old`: it has, but earlier.
+ * - `undecided`: the node has only just been fenced.
+ * - `unproven`: the node was already off, or nobody knows.
+ */
+export function judgePowerCut(
+  { fencings, pacemaker }: ClusterNode,
+  records: PowerCutRecords,
+  nowMs: number,
+): 'recent' | 'old' | 'undecided' | 'unproven' {
+  const cutMs = records[pacemaker?.name ?? ''] ?? Number.NaN;
+
+  // Each node stamps a fencing by its own clock, so the times need not be equal.
+  const since = listOriginalFencings(fencings).filter(
+    ({ completedMs = 0 }) => completedMs > cutMs - SAME_OUTAGE_MS,
+  );
+  const isOfThisOutage =
+    (findLastSuccessMs(since) ?? 0) < cutMs + SAME_OUTAGE_MS && since.every(isRequestedByCluster);
+  if (isOfThisOutage) return Math.abs(nowMs - cutMs) < POWER_ON_WINDOW_MS ? 'recent' : 'old';
+
+  return Math.abs(nowMs - (findLastSuccessMs(fencings) ?? 0)) < RECORD_DUE_MS ? 'undecided' : 'unproven';
 }
 
 /** Returns the latest attempt to switch the node on since its last fencing, including an unfinished one. */

@@ -113,7 +113,7 @@ export const SETTINGS = {
     values: ['offline', 'needed', 'readmit'],
     default: 'needed',
     description:
-      'Which failed nodes are switched on and readmitted automatically. offline: none. needed: those without which a guest stays down. readmit: all.',
+      'Which nodes are switched on and readmitted automatically, after the fencing has cut their power. offline: none. needed: those without which a guest stays down. readmit: all.',
   },
   'nodes.readmit-after': {
     tag: 'ocf:node-offline:readmit-after:',

@@ -5,7 +5,7 @@ import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { GanetiNode, MasterNameAndDrainFlag } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
-import type { OfflineCauseRecord, PowerOnRecord } from '../../pacemaker/return-records.ts';
+import type { OfflineCauseRecord, PowerCutRecords } from '../../pacemaker/return-records.ts';
 import { buildPermissionContext, type PermissionContextFromFacts } from '../../permissions/rules/context.ts';
 import type { AdminOverrides } from '../../permissions/rules/overrides.ts';
 import type { ActionInitiator } from '../../permissions/rules/table.ts';
@@ -66,7 +66,7 @@ export interface NodeReturnFacts {
   /** The maintenance daemon's report on the needed nodes, which only the master has. */
   readonly needs: NeededNodes | undefined;
   readonly causes: readonly OfflineCauseRecord[];
-  readonly powerOns: readonly PowerOnRecord[];
+  readonly powerCuts: PowerCutRecords;
   /** The Pacemaker names of the nodes whose power-on is postponed, because no fence device answers. */
   readonly withSilentDevices?: readonly string[];
   /** The members that are offline in Ganeti, and are known to vote for the present master. */

@@ -16,8 +16,8 @@ import { formatTruncatedList } from '../../env/format.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import { mayDeviceFenceNode } from '../../fencing/rules.ts';
 import { isOcfAgentJobSource } from '../../ganeti/jobs.ts';
-import { listHostFaultProblems } from '../../master/rules/handover.ts';
-import { isSymptomOfLostNetwork, listPrimaryNetworkProblems } from '../../master/rules/probed-faults.ts';
+import { isSymptomOfLostNetwork, listPrimaryNetworkProblems } from '../../handover/rules/probed-faults.ts';
+import { listHostFaultProblems } from '../../handover/rules/problems.ts';
 import { listNodesCountedAgainstLimit } from '../../nodes/rules/offline.ts';
 import type { MarkOfflineOrReadmitDecision } from '../../nodes/rules/plan.ts';
 import {

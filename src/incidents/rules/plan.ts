@@ -3,6 +3,7 @@
 import { formatTruncatedList } from '../../env/format.ts';
 import { shell } from '../../env/quote.ts';
 import { describeRefusedInstanceOn } from '../../ganeti/instances.ts';
+import type { HandoverFacts } from '../../handover/rules/decide.ts';
 import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -36,7 +37,7 @@ import {
 } from './evacuation.ts';
 import type { NodeDiagnoses } from './faults.ts';
 import { findLiveRepairBlocker } from './live-repair.ts';
-import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './next-master.ts';
+import { decideSwitchover, type SwitchoverStep } from './next-master.ts';
 
 /** The progress of a repair command on a faulty node. The same type tracks the fencing of a faulty node. */
 export type RepairCommandState =
@@ -48,10 +49,8 @@ export type RepairCommandState =
 /** The fault reports of all nodes, and the progress of the reactions to them. */
 export interface IncidentFacts extends NodeDiagnoses {
   readonly master: string;
-  /**
-   * The master's possible successors. Set only if the master reports a fault, and Pacemaker manages its role.
-   */
-  readonly switchover?: SwitchoverFacts | undefined;
+  /** The facts for a handover of the master role. They are set whenever the master reports a fault. */
+  readonly switchover?: HandoverFacts | undefined;
   /** Earlier reports, which the master candidates have kept. */
   readonly kept?: readonly StoredFaultReport[];
   /** The state of each repair command or fencing operation, by `formatRepairCommandId`. */
@@ -303,6 +302,7 @@ function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentHandling
   const block = findEvacuationBlocker(nodeCase, report);
   if (block !== undefined || nodeCase.node.name !== master) return block;
 
+  if (switchover === undefined) return wait(`${master} has not answered yet`);
   return decideSwitchover(nodeCase, switchover, report.action === 'fence');
 }
 

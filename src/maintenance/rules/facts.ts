@@ -2,6 +2,7 @@
 
 import type { Attempt } from '../../env/attempt.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
+import type { HandoverObstacle } from '../../handover/rules/decide.ts';
 import type { InstanceState, ObservedInstance } from '../../instances/facts.ts';
 import type { PermissionContext } from '../../permissions/rules/table.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
@@ -59,8 +60,8 @@ export interface MaintenanceFacts {
   readonly busy: string | undefined;
   /** Whether the cluster would lose quorum without the node. */
   readonly isNeeded: boolean;
-  /** Whether another master candidate is a member, and not in standby. */
-  readonly hasSuccessor: boolean;
+  /** Why the master role cannot leave the node now, if the node has it. */
+  readonly roleObstacle?: HandoverObstacle | undefined;
   readonly permissionContext: PermissionContext;
   /** The commands that must run first, so that harep does not react to the drain of the node. */
   readonly harepSuspensions?: readonly string[];

@@ -101,7 +101,8 @@ function predictWaits(facts: MaintenanceFacts): MaintenanceFacts {
     .map((instance) => (instance.resyncPercent === undefined ? instance : { ...instance, ...inSync }));
   const guests = node.guests.filter((name) => !unpredictable.has(name));
 
-  return { ...facts, busy: undefined, node: { ...node, guests }, instances };
+  const roleObstacle = facts.roleObstacle?.kind === 'refuse' ? facts.roleObstacle : undefined;
+  return { ...facts, roleObstacle, busy: undefined, node: { ...node, guests }, instances };
 }
 
 /**

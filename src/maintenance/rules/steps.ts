@@ -12,7 +12,7 @@ import {
   type PermissionRefusal,
   predictPermissionRefusal,
 } from '../../permissions/rules/table.ts';
-import { formatRemedy } from '../../problems/remedy.ts';
+import { formatRemedy, formatWithRemedy } from '../../problems/remedy.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
   FENCING_REHEARSAL_TAG,
@@ -139,10 +139,15 @@ function findEmptyingObstacle(facts: MaintenanceFacts): MaintenanceStep | undefi
   const refusal = switchoverRefusal ?? findPermissionRefusal(permissionContext, 'drain');
   if (refusal !== undefined) return refuseOrWait(refusal, node);
 
-  if (isMaster && !facts.hasSuccessor) {
-    return { kind: 'refuse', text: 'no other node could take the master role' };
-  }
-  return undefined;
+  // Scenario: `a-maintenance-of-the-master-does-not-begin-while-a-confd-is-down`.
+  const { roleObstacle } = facts;
+  if (!isMaster || roleObstacle === undefined) return undefined;
+
+  const text = formatWithRemedy(
+    `${name} keeps the master role: ${roleObstacle.text}`,
+    roleObstacle.remedy ?? [],
+  );
+  return { kind: roleObstacle.kind, text };
 }
 
 /**

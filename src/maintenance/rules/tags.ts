@@ -71,12 +71,12 @@ function hasTagWithName(tags: readonly string[] | undefined, prefix: string, ins
  *
  * The node must have a matching tag, because less privileged users may be able to tag instances.
  */
-export function listTagsOfTemporaryMove(instance: TaggedObject, node: TaggedObject): readonly string[] {
+export function listTagsOfTemporaryMove(instance: NameWithTags, node: NameWithTags): readonly string[] {
   const isConfirmed = hasTagWithName(node.tags, MOVED_PREFIX, instance.name);
   return isConfirmed ? listTagsObsoleteOnReturnToNode(instance.tags, node.name) : [];
 }
 
-interface TaggedObject {
+interface NameWithTags {
   readonly name: string;
   readonly tags: readonly string[];
 }

@@ -1,7 +1,7 @@
 // When luxid and wconfd need to start without Ganeti's vote, and when they may.
 
 import { hasAcceptedMasterAndRunsNoGuests } from '../../cluster/rules/config-forks.ts';
-import { findUnwritableDirectory, hasLostPrimaryNetwork } from '../../cluster/rules/host-fault-attributes.ts';
+import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attributes.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
@@ -60,9 +60,7 @@ export function decideNoVoting(
   if (hasEnoughNodesForMasterVote(nodeCount, voters.size)) return { kind: 'not-needed' };
 
   const nonVoters = members.filter((node) => !voters.has(node));
-  const excuses = nonVoters.map(
-    (node) => `${node} ${explainMissingVote(findNode(cluster, node), ssconf, outdated)}`,
-  );
+  const excuses = nonVoters.map((node) => `${node} ${explainMissingVote(node, ssconf, outdated)}`);
   const offlineText = excuses.length === 0 ? '' : ` (${excuses.join(', ')})`;
   const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
 
@@ -97,21 +95,6 @@ export function decideNoVoting(
 }
 
 /**
- * Decides like `decideNoVoting`, beside members that have lost the primary network. They cannot vote and are
- * not queried, so the caller needs their consent.
- */
-export function decideNoVotingWithout(
-  cutOff: readonly string[],
-  cluster: ClusterSnapshot,
-  { me, ssconf }: OwnNodeIdentity,
-): PreliminaryNoVotingDecision {
-  const proposal = decideNoVoting(cluster, ssconf, me, cutOff);
-  if (proposal.kind !== 'needed') return proposal;
-
-  return { ...proposal, nonVoters: excludeNodes(proposal.nonVoters, ...cutOff) };
-}
-
-/**
  * Whether a node could be acting as master unnoticed. It must then be fenced before `--no-voting` is used.
  */
 function mayBeHiddenMaster({ node, state }: ClusterNode, ssconf: Ssconf): boolean {
@@ -123,15 +106,10 @@ function mayBeHiddenMaster({ node, state }: ClusterNode, ssconf: Ssconf): boolea
   return state !== 'member' && state !== 'left' && !ssconf.offlineNodes.includes(node);
 }
 
-function explainMissingVote(
-  { node, pacemaker }: ClusterNode,
-  { offlineNodes }: Ssconf,
-  outdated: readonly string[],
-): string {
+function explainMissingVote(node: string, { offlineNodes }: Ssconf, outdated: readonly string[]): string {
   if (offlineNodes.includes(node)) {
     return 'offline in Ganeti';
   }
-  if (hasLostPrimaryNetwork(pacemaker)) return 'without its primary network';
 
   return outdated.includes(node) ? 'names an earlier master' : 'cannot store the name of a new master';
 }

@@ -34,8 +34,6 @@ export type OwnIdentityLookupFailure =
 export interface LocalRoleFacts {
   /** The current time by the monotonic clock. */
   readonly nowMs: number;
-  /** The current time in milliseconds since the epoch. */
-  readonly wallClockMs: number;
   /** Whether an administrator has used `--accept-old-config` on this node. */
   readonly acceptsOldConfig: boolean;
   /** The message of each active fault simulation that affects the master role. */

@@ -9,10 +9,11 @@ import { hasStaleFencingProof, isPoweredOffByFencing } from '../../cluster/rules
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
 import {
-  determineOutageCause,
   findLastSuccessMs,
   findPowerOnSinceFencing,
   isAutomaticPowerOn,
+  judgePowerCut,
+  POWER_ON_WINDOW_MS,
 } from '../../cluster/rules/power-history.ts';
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { hasEnoughNodesForMasterVote } from '../../cluster/rules/votes.ts';
@@ -43,8 +44,8 @@ export interface PowerOnDecision {
 /** How long a cluster without a master gets to start one, before the fenced candidates are switched on. */
 const MASTER_FAILOVER_MS = 60_000;
 
-/** How long a request that has not reached Pacemaker is repeated, for example because its master has died. */
-const REQUEST_WINDOW_MS = 180_000;
+/** How often a node is switched on within `MIN_RETURN_INTERVAL_MS`, once for each outage. After that, it is left off. */
+const MAX_POWER_ONS = 3;
 
 /** Whether the node was fenced, and has given no sign of life since. */
 export function isSilentSinceFencing(state: ClusterNode): boolean {
@@ -86,24 +87,18 @@ export function decidePowerOn(
   }
 
   const because = findReasonToReturnAtOnce(state, snapshot) ?? 'nodes.on-return is readmit';
-  return isRecoveryOver(state, snapshot, plan)
+  return judgeOwnPowerCut(state, snapshot) === 'recent' && isRecoveryOver(state, snapshot, plan)
     ? { kind: 'power-on', text: `is switched on, because ${because}` }
     : { kind: 'wait', text: `is switched on after the failovers, because ${because}` };
 }
 
 /** Describes the attempt to switch the node on since its fencing, if there was one. No attempt is repeated. */
 function describeAttempt(state: ClusterNode, snapshot: NodesSnapshot): PowerOnDecision | undefined {
-  const failed = { kind: 'failed', text: 'could not be switched on by its fence device' } as const;
-
   const attempt = findPowerOnSinceFencing(state);
-  if (attempt === undefined) {
-    const beganMs = findPowerOnBegunMs(state, snapshot);
-    return beganMs !== undefined && Math.abs(snapshot.nowMs - beganMs) >= REQUEST_WINDOW_MS
-      ? failed
-      : undefined;
+  if (attempt === undefined) return undefined;
+  if (attempt.status === 'failed') {
+    return { kind: 'failed', text: 'could not be switched on by its fence device' };
   }
-
-  if (attempt.status === 'failed') return failed;
   if (attempt.completedMs === undefined) return { kind: 'booting', text: 'is being switched on' };
 
   const text = `was switched on at ${formatTime(attempt.completedMs)}`;
@@ -112,29 +107,11 @@ function describeAttempt(state: ClusterNode, snapshot: NodesSnapshot): PowerOnDe
     : { kind: 'failed', text: `${text}, but has not come back` };
 }
 
-/** Returns when ganeti-ha began to switch the node on, if it has done so since the node's last fencing. */
-export function findPowerOnBegunMs(
-  { node, fencings }: ClusterNode,
-  { returns }: NodesSnapshot,
-): number | undefined {
-  const fencedMs = findLastSuccessMs(fencings) ?? 0;
-  return returns?.powerOns.find((record) => record.node === node && record.atMs > fencedMs)?.atMs;
-}
-
-/**
- * Returns when ganeti-ha last tried to switch the node on in an earlier outage. A failed attempt counts,
- * because it may have worked. The fencing history is read too, since the CIB on a full disk lacks new records.
- * Scenario: `a-new-master-does-not-switch-a-node-on-twice-in-a-day`.
- */
-function findEarlierPowerOnMs(state: ClusterNode, snapshot: NodesSnapshot): number | undefined {
-  const recordedMs = snapshot.returns?.powerOns.find(({ node }) => node === state.node)?.atMs;
-  const isOfThisOutage = findPowerOnBegunMs(state, snapshot) !== undefined;
-  const inHistory = findLastFencing(state.powerOns?.filter(isAutomaticPowerOn) ?? []);
-
-  const times = [isOfThisOutage ? undefined : recordedMs, inHistory?.completedMs].filter(
-    (ms) => ms !== undefined,
-  );
-  return times.length === 0 ? undefined : Math.max(...times);
+function judgeOwnPowerCut(
+  state: ClusterNode,
+  { returns, nowMs }: NodesSnapshot,
+): ReturnType<typeof judgePowerCut> {
+  return judgePowerCut(state, returns?.powerCuts ?? {}, nowMs);
 }
 
 /** Returns what forbids the automatic power-on in the node's own history. */
@@ -145,14 +122,23 @@ function findReasonToStayOff(state: ClusterNode, snapshot: NodesSnapshot): strin
   const claim = findAdministratorClaim(state, snapshot);
   if (claim !== undefined) return claim.why;
 
-  const record = snapshot.returns?.causes.findLast(({ node }) => node === state.node);
-  const causes = [determineOutageCause(state.fencings), record?.cause];
+  const cut = judgeOwnPowerCut(state, snapshot);
   const isResting = state.pacemaker?.maintenance || state.pacemaker?.standby;
-  if (causes.includes('down') || isResting) return 'it may be off on purpose';
+  if (isResting) return 'it may be off on purpose';
+  if (cut === 'unproven') {
+    return 'its fencing is not known to have cut its power, so it may be off on purpose';
+  }
+  if (cut === 'old') return `it was fenced more than ${POWER_ON_WINDOW_MS / 60_000} minutes ago`;
 
-  const lastMs = findEarlierPowerOnMs(state, snapshot);
-  if (lastMs === undefined || snapshot.nowMs - lastMs >= MIN_RETURN_INTERVAL_MS) return undefined;
-  return `that is tried once a day, and was tried at ${formatTime(lastMs)}`;
+  // A failed attempt counts, because it may have worked.
+  // Scenario: `a-node-that-keeps-failing-is-left-off`.
+  const recent = (state.powerOns ?? []).filter(
+    (event) =>
+      isAutomaticPowerOn(event) && snapshot.nowMs - (event.completedMs ?? 0) < MIN_RETURN_INTERVAL_MS,
+  );
+  return recent.length >= MAX_POWER_ONS
+    ? `it has failed again after ${recent.length} power-ons in a day`
+    : undefined;
 }
 
 /** Returns what forbids the automatic power-on in the state of the cluster. */

@@ -10,14 +10,10 @@ import {
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { isOcfAgentJobSource, type ReceivedOfflineJob } from '../../ganeti/jobs.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
-import {
-  isProvisionalRecord,
-  type OfflineCause,
-  type OfflineCauseRecord,
-} from '../../pacemaker/return-records.ts';
+import type { OfflineCause, OfflineCauseRecord } from '../../pacemaker/return-records.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenanceByHand } from '../../state/maintenance-tags.ts';
 
-/** The minimum time between two automatic returns. A node that fails twice a day needs an administrator. */
+/** The time within which a node that fails again counts as one that keeps failing. */
 export const MIN_RETURN_INTERVAL_MS = 24 * 60 * 60 * 1000;
 
 /** The largest clock difference that Ganeti accepts (constants.NODE_MAX_CLOCK_SKEW). */
@@ -85,7 +81,6 @@ export function determineOfflineCause(
 
   const isChangedLater = changedMs > (job.endedMs ?? job.receivedMs) + MAX_FENCING_TO_OFFLINE_MS;
   if (isChangedLater || previous?.job === job.id) return { ...record, cause: 'changed-since' };
-  if (previous !== undefined && isProvisionalRecord(previous)) return { ...record, cause: previous.cause };
 
   // Later fencings say nothing about the cause. After a cold start, Pacemaker fences every absent node.
   const earlier = fencings.filter(({ completedMs = 0 }) => completedMs <= job.receivedMs + MAX_CLOCK_SKEW_MS);
@@ -122,7 +117,5 @@ export function findAdministratorClaim(
   const cause = entry && findOfflineCause(entry, snapshot);
   if (cause !== undefined && cause !== 'lost' && cause !== 'down') return claim(cause);
 
-  const record = snapshot.returns?.causes.findLast(({ node }) => node === state.node);
-  const causes = [determineOutageCause(state.fencings), record?.cause];
-  return causes.includes('fenced-by-hand') ? claim('fenced-by-hand') : undefined;
+  return determineOutageCause(state.fencings) === 'fenced-by-hand' ? claim('fenced-by-hand') : undefined;
 }

@@ -12,21 +12,16 @@ import {
 const ATTRD_TIMEOUT_MS = 5_000;
 
 /**
- * Sets a transient node attribute to a timestamped value of the form `SECONDS:WORD[:SERIAL]`. Only ganeti-ha
+ * Sets a transient node attribute to a timestamped value of the form `SECONDS:WORD`. Only ganeti-ha
  * reads these attributes; no Pacemaker rule depends on them.
  */
 export function setTimestampedAttribute(
   env: Env,
   node: string,
   name: typeof UNHEALTHY_NODE_ATTRIBUTE | typeof MASTER_HANDOVER_ATTRIBUTE,
-  {
-    word,
-    serial,
-    atMs = env.clock.now(),
-  }: { readonly word: string; readonly serial?: number; readonly atMs?: number },
+  { word, atMs = env.clock.now() }: { readonly word: string; readonly atMs?: number },
 ): Promise<Attempt> {
-  const fields = [Math.floor(atMs / 1_000), word, serial].filter((field) => field !== undefined);
-  return setAttributeOnNode(env, node, name, fields.join(':'));
+  return setAttributeOnNode(env, node, name, `${Math.floor(atMs / 1_000)}:${word}`);
 }
 
 /**

@@ -17,10 +17,12 @@ import { attributeActionToFencedNodes, isAllowed } from '../../permissions/rules
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
+import type { NeededNodes } from '../../state/repair-state.ts';
 import type { RepairFacts, RepairInstance, RepairPlan, SubmittedRepairJob } from '../facts.ts';
 import { isStartOrFailover } from './jobs.ts';
+import { findNeededNodes } from './needed-nodes.ts';
 import { mayStartRepair } from './policy.ts';
-import { findOtherRepairer, isFailoverLeftToHarep } from './repairs-off.ts';
+import { isFailoverLeftToHarep } from './repairs-off.ts';
 
 /** The opcode of `gnt-backup export`. */
 export const EXPORT_OPCODE = 'OP_BACKUP_EXPORT';
@@ -201,6 +203,8 @@ export function describeBlockingJob(
 export interface FailureRecoveryJobs extends Pick<JobQueueFacts, 'stranded'> {
   /** The jobs that bring guests back, as a map from the job ID to the name of the job's instance. */
   readonly jobs: ReadonlyMap<number, string>;
+  /** Whether a node that a guest needs is about to be switched on, or is booting. */
+  readonly isNodeAwaited?: boolean;
 }
 
 export const NO_RECOVERY_JOBS: FailureRecoveryJobs = { jobs: new Map(), stranded: [] };
@@ -227,9 +231,22 @@ export function collectRecoveryJobs(
     onDeadNode: new Set(onDeadNode.map(({ name }) => name)),
   };
 
+  const offline = [...facts.nodes.values()].filter(
+    ({ state }) => state === 'dead' || state === 'offline-running',
+  );
+  const needed = findNeededNodes(
+    plan,
+    facts,
+    offline.map(({ name }) => name),
+  ).nodes.filter(({ instance }) => guests.all.has(instance));
+
   return {
+    isNodeAwaited: needed.some(({ node }) => facts.nodes.get(node)?.isExpectedBack),
     jobs: new Map([
-      ...findOfflineJobsAwaitedByHarep(facts, onDeadNode),
+      ...findAwaitedNodeJobs(facts, [
+        ...needed,
+        ...onDeadNode.map(({ name, primary }) => ({ node: primary, instance: name })),
+      ]),
       ...findRecoveryJobs(facts, submitted, guests),
       ...findJobsAwaitedByShutdowns(facts),
     ]),
@@ -250,20 +267,18 @@ function listRecoverableInstances(facts: RepairFacts, plan: RepairPlan): readonl
 }
 
 /**
- * Returns the jobs that mark the nodes of these instances offline, if harep waits for them. Our own failovers
- * are queued behind such a job, but harep submits nothing until it has ended.
- * Scenario: `a-backup-is-ended-so-that-harep-can-fail-over`.
+ * Returns the jobs that mark the nodes of absent guests offline, or set them online again. Failovers, harep and the
+ * automatic power-on all wait for them.
+ * Scenarios: `a-backup-is-ended-so-that-harep-can-fail-over`, `a-backup-gives-way-to-the-return-of-a-needed-node`.
  */
-function findOfflineJobsAwaitedByHarep(
-  facts: RepairFacts,
-  onDeadNode: readonly RepairInstance[],
-): FailureRecoveryJobs['jobs'] {
+function findAwaitedNodeJobs(facts: RepairFacts, awaited: NeededNodes['nodes']): FailureRecoveryJobs['jobs'] {
   const jobs = new Map<number, string>();
-  if (findOtherRepairer(facts) !== 'harep') return jobs;
+  const unfinished = facts.jobs.filter(({ status }) => status === 'unfinished');
 
-  for (const { name, primary } of onDeadNode) {
-    const job = facts.nodes.get(primary)?.offlineBy;
-    if (job !== undefined) jobs.set(job, name);
+  for (const { node, instance } of awaited) {
+    const readmission = unfinished.find(({ others }) => others?.includes(`node ${node}`));
+    const job = facts.nodes.get(node)?.offlineBy ?? readmission?.id;
+    if (job !== undefined) jobs.set(job, instance);
   }
   return jobs;
 }

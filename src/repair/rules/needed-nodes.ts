@@ -1,6 +1,7 @@
 // Finds the failed nodes without which a guest stays down, so that the node agent can bring them back.
 
 import { isGuestAbsent } from '../../instances/rules/health.ts';
+import { listTagsObsoleteOnReturnToNode } from '../../state/former-node-tags.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import type { NeededNodes } from '../../state/repair-state.ts';
 import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairPlan } from '../facts.ts';
@@ -31,8 +32,8 @@ export function findNeededNodes(
   // The plan lists the most important instance first, and that one is named in messages.
   const instanceByNode = new Map<string, string>();
   for (const plan of absent.filter((other) => !isBeingRecovered(other))) {
-    for (const node of listHelpfulNodes(plan, nodes, failedNames)) {
-      if (failedNames.includes(node) && !instanceByNode.has(node)) instanceByNode.set(node, plan.instance);
+    for (const node of listNeededNodes(plan, nodes, failedNames)) {
+      if (!instanceByNode.has(node)) instanceByNode.set(node, plan.instance);
     }
   }
 
@@ -65,24 +66,33 @@ function isBeingRecovered(plan: InstanceRepairPlan): boolean {
   return action.kind !== 'wait' || !['no-resources', 'retry-later', 'other-job'].includes(action.wait);
 }
 
-/** Returns the nodes whose return to service might let this absent guest run. */
-function listHelpfulNodes(
+/**
+ * Returns the failed nodes without which this absent guest cannot run. A guest that fails to start needs only a
+ * node that it had to leave, because it is known to have run there.
+ * Scenarios: `a-guest-that-fails-to-start-switches-no-other-node-on`, `a-fenced-master-is-switched-on-for-a-guest-that-starts-nowhere-else`.
+ */
+function listNeededNodes(
   plan: InstanceRepairPlan,
   nodes: RepairFacts['nodes'],
   failed: readonly string[],
 ): readonly string[] {
-  const { primary, secondary, observed } = plan.subject;
-  const ownNodes = secondary === undefined ? [primary] : [primary, secondary];
+  const { primary, secondary, observed, tags } = plan.subject;
   const obstacle = findRepairObstacle(plan);
+  const failsToStart = plan.state === 'failed' || plan.lack !== undefined;
 
-  const lacksTarget = obstacle === 'no-resources' || plan.state === 'failed';
-  if (lacksTarget && getStorageKind(plan.subject) === 'shared') {
+  const lacksRoom = obstacle === 'no-resources' && !failsToStart;
+  if (lacksRoom && getStorageKind(plan.subject) === 'shared') {
     return failed.filter((node) => nodes.get(node)?.group === nodes.get(primary)?.group);
   }
 
   const waitsForSecondary = observed.state.kind === 'down' && obstacle === 'node-unknown';
   const lacksGoodCopy = obstacle === 'old-copy' || obstacle === 'bad-copy';
-  return failed.includes(primary) || lacksTarget || waitsForSecondary || lacksGoodCopy ? ownNodes : [];
+  const needsOwnNodes = failed.includes(primary) || lacksRoom || waitsForSecondary || lacksGoodCopy;
+  return failed.filter(
+    (node) =>
+      (needsOwnNodes && (node === primary || node === secondary)) ||
+      (failsToStart && listTagsObsoleteOnReturnToNode(tags, node).length > 0),
+  );
 }
 
 /**

@@ -7,10 +7,15 @@ import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attribut
 import { isRebootingOrPoweringOff } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
 import { isGoneWithoutFencingProof, type NodeLivenessAnswer } from '../../cluster/rules/node-state.ts';
-import { determineOutageCause, findPowerOnSinceFencing } from '../../cluster/rules/power-history.ts';
+import {
+  determineOutageCause,
+  findPowerOnSinceFencing,
+  judgePowerCut,
+} from '../../cluster/rules/power-history.ts';
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import { findLastReadmissionMs } from '../../ganeti/node-roles.ts';
+import type { PowerCutRecords } from '../../pacemaker/return-records.ts';
 import { isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import type { RepairNode } from '../facts.ts';
 
@@ -87,8 +92,11 @@ export function isOfflineNodeProbeNeeded(
 export function describeNodeReturn(
   { tags }: ConfiguredNode,
   state: ClusterNode | undefined,
-  clusterTags: readonly string[],
-  nowMs: number,
+  {
+    clusterTags,
+    powerCuts,
+    nowMs,
+  }: { readonly clusterTags: readonly string[]; readonly powerCuts: PowerCutRecords; readonly nowMs: number },
 ): Pick<RepairNode, 'isExpectedBack' | 'hasJustReturned'> {
   if (state === undefined) return {};
 
@@ -99,7 +107,8 @@ export function describeNodeReturn(
   const mayBeSwitchedOn =
     powerOn?.completedMs === undefined &&
     readSetting(clusterTags, 'nodes.on-return') !== 'offline' &&
-    determineOutageCause(state.fencings) === 'lost';
+    determineOutageCause(state.fencings) === 'lost' &&
+    ['recent', 'undecided'].includes(judgePowerCut(state, powerCuts, nowMs));
 
   return {
     ...((mayBeSwitchedOn || wasJustSwitchedOn) && { isExpectedBack: true }),

@@ -303,16 +303,14 @@ function countRunning(
  * `newId` returns.
  */
 export function planRepairPass(facts: RepairFacts, newId: () => string): RepairPlan {
-  const { result, unplannable } = planWithoutUnplannable(facts, (rest) => planInstances(rest, newId));
-  const instances = [...result, ...unplannable];
-
-  return {
-    instances,
-    healthy: facts.instances.length - instances.length,
+  const { result, unplannable } = planWithoutUnplannable(facts, (rest) => ({
+    instances: planInstances(rest, newId),
     // Expired `suspend` tags were set by the administrator. Check separately that we may remove them now.
-    expired: isAllowed(facts.permissionContext, 'housekeeping') ? findExpiredSuspensions(facts) : [],
-    warnings: listTagWarnings(facts),
-  };
+    expired: isAllowed(rest.permissionContext, 'housekeeping') ? findExpiredSuspensions(rest) : [],
+    warnings: listTagWarnings(rest),
+  }));
+  const instances = [...result.instances, ...unplannable];
+  return { ...result, instances, healthy: facts.instances.length - instances.length };
 }
 
 function planInstances(facts: RepairFacts, newId: () => string): readonly InstanceRepairPlan[] {

@@ -108,7 +108,6 @@ export function planFencingLevels({
     devices: devices.map((device) => addOptions(device, added)),
     xml: levels.length > 0 || hasWatchdog ? buildFencingLevelsXml(levels, added, properties) : undefined,
     removals: [
-      ...(hasWatchdog ? planFenceDelayDeviceRemoval(present, levels.map(toFencingLevelId)) : []),
       ...oldLevels.map(({ id = '' }) => planLevelDeletion(id)),
       ...oldDevices.map(toFenceDeviceId).map(planDeviceDeletion),
     ],
@@ -159,20 +158,15 @@ function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlE
 /**
  * Plans the removal of the pseudo fence devices that delay fencing (fence_ganeti_wait). They are taken out of
  * all levels before they are deleted, because Pacemaker skips a level with a device that does not exist.
- *
- * @param rewritten The ids of the levels that this run already rewrites without a fencing-delay device.
  */
-export function planFenceDelayDeviceRemoval(
-  present: XmlElement | undefined,
-  rewritten: readonly string[] = [],
-): readonly SetupStep[] {
+export function planFenceDelayDeviceRemoval(present: XmlElement | undefined): readonly SetupStep[] {
   const { levels } = readFencingSetup(present);
   const steps: SetupStep[] = [];
 
   for (const level of levels) {
     const { id = '', target: node = '' } = level.target;
     const kept = level.devices.filter((device) => !isFenceDelayDevice(device));
-    if (kept.length === level.devices.length || rewritten.includes(id)) continue;
+    if (kept.length === level.devices.length) continue;
 
     const isOnlyMethod =
       id === toFencingLevelId({ node, index: INDEX.first }) &&
@@ -210,23 +204,21 @@ function listLevels(
   hasOther: boolean,
 ): readonly PlannedFencingLevel[] {
   const own = all.filter((device) => device.node === node);
+  if (hasOther && own.length === 1 && !hasWatchdog) return [];
+
+  // Every level of devices begins with the pseudo device that delays the fencing and asks for the node's power.
+  // It delays by failing, which makes Pacemaker try the next level. A level without it would fence at once.
   const levels = [
-    { node, index: INDEX.first, devices: own.filter(({ cord }) => cord === undefined).map(toFenceDeviceId) },
-    { node, index: INDEX.second, devices: own.filter(({ cord }) => cord !== undefined).map(toFenceDeviceId) },
-    { node, index: INDEX.watchdog, devices: hasWatchdog ? [WATCHDOG_DEVICE_ID] : [] },
-  ].filter(({ devices }) => devices.length > 0);
-
-  // With a watchdog, add no fencing delay. A node that has lost the cluster resets itself anyway, so a delay
-  // could not save its instances, and would only postpone their failover.
-  if (hasWatchdog) return levels;
-  if (hasOther && own.length === 1) return [];
-
-  // Begin every fencing level with the pseudo device that delays fencing. It works by failing, which makes
-  // Pacemaker try the next level. A level without it would therefore fence at once.
-  return levels.map((level) => ({
-    ...level,
-    devices: [formatFenceDelayDeviceId(level.index), ...level.devices],
-  }));
+    { index: INDEX.first, devices: own.filter(({ cord }) => cord === undefined) },
+    { index: INDEX.second, devices: own.filter(({ cord }) => cord !== undefined) },
+  ]
+    .filter(({ devices }) => devices.length > 0)
+    .map(({ index, devices }) => ({
+      node,
+      index,
+      devices: [formatFenceDelayDeviceId(index), ...devices.map(toFenceDeviceId)],
+    }));
+  return hasWatchdog ? [...levels, { node, index: INDEX.watchdog, devices: [WATCHDOG_DEVICE_ID] }] : levels;
 }
 
 interface TimeoutPlan {
@@ -265,12 +257,8 @@ function planTimeouts(
     return { node: device.node, id, seconds, options };
   });
 
-  if (waitSeconds === undefined) {
-    return {
-      added,
-      properties: { [STONITH_MAX_ATTEMPTS_SETTING.property]: String(STONITH_MAX_ATTEMPTS_SETTING.value) },
-    };
-  }
+  const attempts = { [STONITH_MAX_ATTEMPTS_SETTING.property]: String(STONITH_MAX_ATTEMPTS_SETTING.value) };
+  if (waitSeconds === undefined) return { added, properties: attempts };
 
   // `stonith-timeout` must cover all devices of a node: once it has passed, Pacemaker no longer falls back to
   // the watchdog (fenced_remote.c, query_timer).
@@ -279,6 +267,10 @@ function planTimeouts(
   const total = Math.max(2 * waitSeconds, ...sums, parseSeconds(properties['stonith-timeout']) ?? 0);
   return {
     added,
-    properties: { [WATCHDOG_TIMEOUT_PROPERTY]: `${waitSeconds}s`, 'stonith-timeout': `${total}s` },
+    properties: {
+      ...attempts,
+      [WATCHDOG_TIMEOUT_PROPERTY]: `${waitSeconds}s`,
+      'stonith-timeout': `${total}s`,
+    },
   };
 }

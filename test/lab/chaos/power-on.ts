@@ -1,11 +1,9 @@
 // The automatic power-on in `npm run chaos`: the administrator leaves fenced nodes to it, and its uses are counted.
 
-import { formatPowerOnPropertyName } from '../../../src/pacemaker/return-records.ts';
 import { readStatusText } from '../drills/guest-drills.ts';
 import { type HistoryMark, readEventLogsSince } from '../drills/invariants.ts';
 import { masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
-import { fullName } from '../network.ts';
 
 /** Makes ganeti-ha switch on every fenced node. The default would rarely do so, since all guests can fail over. */
 export async function enablePowerOnOfAllNodes(lab: Lab): Promise<void> {
@@ -22,17 +20,9 @@ export async function isAutomaticReturnAnnounced(lab: Lab): Promise<boolean> {
   return /It is (being )?switched on|is set online: /.test(await readStatusText(lab, master));
 }
 
-/** Lifts the limit of one power-on a day, so that each round can have one. All nodes must be members. */
+/** Lifts the limit of power-ons in a day, so that each round can have one. All nodes must be members. */
 export async function forgetPowerOns(lab: Lab): Promise<void> {
-  const master = await masterOf(lab);
-
-  for (const host of lab.hosts) {
-    const property = `crm_attribute --name ${formatPowerOnPropertyName(fullName(host))}`;
-    await lab.exec(
-      master,
-      `if ${property} --query; then ${property} --delete && stonith_admin --cleanup --history ${host}; fi`,
-    );
-  }
+  await lab.exec(await masterOf(lab), "stonith_admin --cleanup --history '*'");
 }
 
 /** Returns the line of the final report that says how often nodes have returned without the administrator. */

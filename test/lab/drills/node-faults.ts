@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
-import { fullName } from '../network.ts';
+import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
 
 export const DIAGNOSE_DIR = '/etc/ganeti/node-diagnose-commands';
 
@@ -130,3 +130,9 @@ export const FILL_RUN = `set -e
   touch /tmp/filling
   setsid sh -c 'while [ -e /tmp/filling ]; do head -c 16m /dev/zero >>/run/filler; sleep 0.5; done
     rm /run/filler' </dev/null >/dev/null 2>&1 &`;
+
+/** Returns the command with which a person switches a host off at its BMC. After `lab.kill`, the BMC says "on". */
+export function formatSwitchOff(host: string): string {
+  const login = `-U ${bmcLogin.user} -P ${bmcLogin.password}`;
+  return `ipmitool -I lanplus -C 3 -H ${bmcAddress} -p ${bmcPort(host)} ${login} chassis power off`;
+}

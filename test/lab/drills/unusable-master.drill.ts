@@ -43,9 +43,9 @@ drill(
 );
 
 drill(
-  'a cut-off master with an unprotected guest hands over without fencing',
+  'a cut-off master with an unprotected guest keeps its role, and status says so',
   { shop: 'master' },
-  async ({ lab, client, master, second }) => {
+  async ({ lab, client, master }) => {
     const suspension = 'shop ganeti:watcher:autorepair:suspend';
     await ensureTwoLinks(lab);
     await lab.exec(master, `gnt-instance add-tags ${suspension}`);
@@ -53,12 +53,16 @@ drill(
     await waitForOutput(lab, master, countProtected, /over 2 links.*protected=0/s);
 
     await cutPrimaryNetwork(lab, master);
-    await waitForOutput(lab, second, 'crm_mon -1A', /ganeti-master-claim/);
-    await waitForOutput(lab, second, 'crm_mon -1A', new RegExp(`ganeti-master\\s.*Started (?!${master})`));
-    await lab.exec(master, '! pidof ganeti-luxid ganeti-wconfd');
+    await waitForOutput(
+      lab,
+      master,
+      'gnt-ha status',
+      /^CRITICAL.*keeps the role: it is not fenced, because shop/s,
+    );
 
     await healPrimaryNetwork(lab, master);
-    await lab.exec(await masterOf(lab), `gnt-instance remove-tags ${suspension}`);
+    assert.equal(await masterOf(lab), master);
+    await lab.exec(master, `gnt-instance remove-tags ${suspension}`);
     await client.waitUntilHeard('shop', { timeoutMs: TIMEOUT_MS });
     assertNeverRestarted(client, 'shop');
     return { isLabSpent: true };
@@ -66,7 +70,7 @@ drill(
 );
 
 drill(
-  'a cut-off candidate consents to the successor of a dead master',
+  'a dead master is replaced only when a cut-off candidate answers again',
   { shop: 'master', wiki: 'third' },
   async ({ lab, client, master, second, third }) => {
     await ensureTwoLinks(lab);
@@ -76,11 +80,11 @@ drill(
     // The survivors tell whose link is down by the time between their reports.
     await sleep(40_000);
     await lab.kill(master);
-    await waitForOutput(lab, second, 'crm_mon -1A', new RegExp(`ganeti-master\\s.*Started ${second}`));
-    await client.waitUntilHeard('shop', { timeoutMs: TIMEOUT_MS });
-    await lab.exec(third, `grep ^${second} /var/lib/ganeti/ssconf_master_node`);
+    await waitForOutput(lab, second, 'crm_mon -1f', /GNH104/);
+    await lab.exec(second, '! pidof ganeti-luxid');
 
     await healPrimaryNetwork(lab, third);
+    await client.waitUntilHeard('shop', { timeoutMs: TIMEOUT_MS });
     await client.waitUntilHeard('wiki', { timeoutMs: TIMEOUT_MS });
     assertNeverRestarted(client, 'wiki');
 
@@ -91,15 +95,14 @@ drill(
 );
 
 drill(
-  'a master with a hung luxid hands over, and the guest of a dead node runs',
+  'a master restarts its hung luxid, and the guest of a dead node runs',
   { shop: 'third' },
-  async ({ lab, client, master, second, third }) => {
+  async ({ lab, client, master, third }) => {
     await lab.exec(master, 'pkill -STOP -F /run/ganeti/ganeti-luxid.pid');
     await lab.kill(third);
 
-    await waitForOutput(lab, second, 'crm_mon -1A', new RegExp(`ganeti-master\\s.*Started ${second}`));
     await client.waitUntilHeard('shop', { timeoutMs: TIMEOUT_MS });
-    assert.equal(await masterOf(lab), second);
+    assert.equal(await masterOf(lab), master);
 
     await bootAndReadmit(lab, third);
     return { fenced: [third], offlined: [third] };

@@ -237,8 +237,8 @@ function createHostActions(ganeti: Ganeti): HostActions {
     hangDaemon: (name, daemon, manner = 'suspended') =>
       setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), manner),
     slowDaemon: (name, daemon, lagMs) => {
-      const process = hostOf(ganeti, name).daemons.get(daemonOf(daemon));
-      if (process !== undefined) process.lagMs = lagMs;
+      const host = hostOf(ganeti, name);
+      host.lagsMs = { ...host.lagsMs, [daemonOf(daemon)]: lagMs };
     },
     wakeDaemon: (name, daemon) => setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'working'),
     removePidFile: (name, daemon) =>

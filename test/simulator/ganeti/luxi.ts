@@ -362,7 +362,8 @@ class DaemonStream implements SocketStream {
       return;
     }
 
-    clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame) + (process.lagMs ?? 0), () => {
+    const lagMs = ganetiHost.lagsMs?.[process.daemon] ?? 0;
+    clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame) + lagMs, () => {
       if (!process.isRunning || process.state !== 'working') {
         this.#handle(frame, slot);
         return;

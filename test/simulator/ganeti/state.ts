@@ -22,8 +22,6 @@ export interface DaemonProcess {
    * and a `suspended` one was stopped by SIGSTOP.
    */
   state: 'working' | 'refusing' | 'stuck' | 'suspended';
-  /** How much longer than usual each answer on the daemon's Unix socket takes. */
-  lagMs?: number;
   isRunning: boolean;
   /** Callbacks, called when the daemon works again and when it ends. Each callback removes itself. */
   readonly listeners: Set<() => void>;
@@ -137,6 +135,8 @@ export type Damage = 'old-memory' | 'old-copy' | 'two-writers';
 export interface GanetiHost {
   readonly host: SimHost;
   readonly daemons: Map<Daemon, DaemonProcess>;
+  /** How much longer than usual each answer on a daemon's Unix socket takes, also after a restart. */
+  lagsMs?: Partial<Record<Daemon, number>>;
   /** The daemons that are still starting and the init script, by process id. None of them has a pid file. */
   readonly starting: Map<number, StartingProcess>;
   /** How many starting processes there have been. New process ids are made from this number. */

@@ -1,6 +1,6 @@
 // Pacemaker's fencer: it switches the power, and keeps the fencing history.
 
-import { delayFencingAttempt } from '../../../src/cluster/delay-fencing.ts';
+import { runWaitDevice } from '../../../src/cluster/fence-wait.ts';
 import { isSameNode } from '../../../src/ganeti/names.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { update } from '../world/world.ts';
@@ -119,22 +119,19 @@ export function findFencingReason(status: NodeStatus | undefined): string {
   return failed === undefined ? 'peer process is no longer available' : `${failed} failed there`;
 }
 
-/** The time after which the script `fence_ganeti_wait` kills ganeti-ha's program. */
-const WAIT_DEVICE_MS = 50_000;
+/** The time after which the script `fence_ganeti_wait` kills ganeti-ha's program, which goes on after its answer. */
+const WAIT_DEVICE_MS = 200_000;
 
 /** Runs the real code of the waiting device, the first of its level. Returns whether it fails the level. */
-async function askWaitDevice({ world }: Cluster, { host }: Member, target: Member): Promise<boolean> {
-  let isRefused = false;
-  const { ended } = world.start(host, {
-    vars: {},
-    timeoutMs: WAIT_DEVICE_MS,
-    run: async (env) => {
-      isRefused = (await delayFencingAttempt(env, target.name)) === 'refuse';
-    },
+function askWaitDevice({ world }: Cluster, { host }: Member, target: Member): Promise<boolean> {
+  return new Promise((resolve) => {
+    const { ended } = world.start(host, {
+      vars: {},
+      timeoutMs: WAIT_DEVICE_MS,
+      run: (env) => runWaitDevice(env, target.name, (outcome) => resolve(outcome === 'refuse')),
+    });
+    void ended.then((ending) => resolve(ending === 'killed'));
   });
-
-  const ending = await ended;
-  return ending === 'killed' || isRefused;
 }
 
 /** Tries the BMC and then the watchdog, if any. Waiting for the watchdog succeeds whatever the node does. */
@@ -177,9 +174,10 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
   cluster.world.programs.set('fence_bmc', async (_host, { input = '' }) => {
     const target = cluster.members.find(({ name }) => input.includes(`\nplug=${name}\n`));
     const outcome = target && (cluster.faults.fence?.(target.name, 0) ?? { ok: true });
+    const hasPower = target !== undefined && (target.host.on || target.host.booting !== undefined);
     await cluster.world.clock.sleep(STATUS_MS);
     if (target === undefined || outcome?.ok !== true) return exited(1, '', 'Failed: no answer');
-    return exited(target.host.on && outcome.effect !== false ? 0 : 2, '');
+    return exited(hasPower && outcome.effect !== false ? 0 : 2, '');
   });
 
   const devices = (): readonly string[] => [
@@ -282,11 +280,23 @@ function reportResult(
 function switchPower(cluster: Cluster, target: Member, action: string): void {
   const { world } = cluster;
   if (action === 'on') {
-    world.powerOn(target.host);
+    beginBoot(cluster, target);
     return;
   }
   world.powerOff(target.host);
   if (action === 'reboot') world.clock.after(REBOOT_MS, () => world.powerOn(target.host));
+}
+
+/** Lets a server pass through its firmware, and then boot, unless it loses its power meanwhile. */
+function beginBoot({ world, configuration: { bootMs } }: Cluster, { host }: Member): void {
+  if (bootMs === 0) world.powerOn(host);
+  if (host.on || host.booting !== undefined) return;
+
+  const booting = Symbol();
+  host.booting = booting;
+  world.clock.after(bootMs, () => {
+    if (host.booting === booting) world.powerOn(host);
+  });
 }
 
 /** Chooses the member that does the fencing. The member that asked does it only if nobody else can. */

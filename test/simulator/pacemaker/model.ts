@@ -151,6 +151,8 @@ export interface Configuration {
    * The `stonith-watchdog-timeout`, if sbd is the fallback for the devices. sbd's own timeout is half of it.
    */
   readonly watchdogMs: number | undefined;
+  /** How long a server takes from a power-on by its fence device until its operating system runs. */
+  readonly bootMs: number;
   /**
    * Whether a waiting device precedes the BMC. Pacemaker then never gives up fencing, and a failed stop of
    * ganeti-node only blocks.
@@ -330,6 +332,7 @@ export interface PacemakerOptions {
   /** How long a fence device takes. */
   readonly fenceMs?: number;
   readonly watchdogMs?: number | undefined;
+  readonly bootMs?: number;
   readonly fencingWaits?: boolean;
   /** Whether corosync and Pacemaker start when a host boots. The default is true. */
   readonly startAtBoot?: boolean;
@@ -343,6 +346,7 @@ export function makeConfiguration(options: PacemakerOptions, hosts: readonly Sim
   return {
     fenceDevices: options.fenceDevices ?? options.stonithEnabled ?? true,
     watchdogMs: options.watchdogMs,
+    bootMs: options.bootMs ?? 0,
     fencingWaits: options.fencingWaits ?? false,
     stonithEnabled: options.stonithEnabled ?? true,
     stonithAction: options.stonithAction ?? 'off',

@@ -155,6 +155,8 @@ export const CLUSTER_SCHEMA = v.strictObject({
   concurrent_fencing: v.optional(v.boolean(), true),
   /** How long a fence device needs. */
   fencing_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 1),
+  /** How long a server needs to boot after its fence device has switched it on. Real ones need minutes. */
+  boot_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 0),
   /** How long Pacemaker waits for sbd when a fence device fails. 0: there is no sbd. */
   watchdog_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 0),
   quorum_device: v.optional(v.boolean(), false),

@@ -49,6 +49,9 @@ const hostVerbs: Verbs = {
       world.powerOff(host);
     },
   ),
+  'switch-off': forEachHost('HOST…', 'a person switches it off at its BMC', ({ world }, host) =>
+    world.powerOff(host),
+  ),
   'power-on': forEachHost('HOST…', 'the host boots', ({ world }, host) => world.powerOn(host)),
   cut: forHosts('HOST…', 'these hosts can reach only each other', ({ world }, hosts) => world.cut(hosts)),
   'cut-primary': forHosts(
@@ -322,8 +325,9 @@ const ganetiVerbs: Verbs = {
   'hang-daemon': daemonVerb('it runs, but does not answer', (ganeti, host, daemon) =>
     ganeti.hangDaemon(host, daemon, 'suspended'),
   ),
-  'slow-daemon': daemonVerb('luxid or wconfd takes 30 s for each answer', (ganeti, host, daemon) =>
-    ganeti.slowDaemon(host, daemon, 30_000),
+  'slow-daemon': daemonVerb(
+    'luxid or wconfd takes 30 s for each answer, also after a restart',
+    (ganeti, host, daemon) => ganeti.slowDaemon(host, daemon, 30_000),
   ),
   'spoil-daemon': daemonVerb('it answers all requests with an error', (ganeti, host, daemon) =>
     ganeti.hangDaemon(host, daemon, 'refusing'),

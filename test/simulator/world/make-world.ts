@@ -226,6 +226,7 @@ function createSwitches(
       networkChanged();
     },
     powerOff: (host) => {
+      host.booting = undefined;
       if (!host.on) return;
 
       host.on = false;
@@ -240,6 +241,7 @@ function createSwitches(
     powerOn: (host) => {
       if (host.on) return;
       host.on = true;
+      host.booting = undefined;
       host.hasPowerFault = false;
       host.boot++;
       for (const hook of hooks) hook.booted?.(host);

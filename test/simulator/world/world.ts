@@ -68,6 +68,8 @@ export interface SimHost {
   skewMs: number;
   /** Whether the host's power has failed, so that its fence device cannot switch it on. */
   hasPowerFault?: boolean;
+  /** Set from a power-on by the fence device until the operating system runs. `on` is still false meanwhile. */
+  booting?: symbol | undefined;
   readonly disk: Disk;
   /** Additional addresses of the host, such as the master IP. */
   readonly addresses: Set<string>;

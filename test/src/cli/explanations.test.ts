@@ -12,21 +12,21 @@ import { runPrinting } from './scenario-output.ts';
 /** By scenario: a command, and its answer at each run. */
 const ANSWERS: Readonly<Record<string, Readonly<Record<string, readonly RegExp[]>>>> = {
   'a-guest-keeps-its-memory-while-its-start-hangs': {
-    'h1 why db': [/in progress: .*a start is slow on the folder /],
+    'h1 why db': [/in progress: job \d+ of its repair has not ended/],
   },
   'why-answers-for-an-instance-in-each-state': {
     'h1 why web': [/^web is not running.*in progress: job \d/s, /^web is running on h1.*after h4 went down/s],
     'h1 why idle': [/^idle is stopped, because an administrator.*gnt-instance startup idle$/s],
-    'h1 why local': [/^local is down: its only disks are on h4.*\nBoot h4/],
+    'h1 why local': [/^local is down: its only disks are on h4.*\nTo switch h4 on/],
     'h1 why untagged': [/^untagged is down: .*no repair policy.*(\n.*)+repairs\.policy/s],
     'h1 why frozen': [/^frozen.* paused .*\n.*resume/s],
     'h1 why huge': [/^huge is down: .*30000 MiB.*GNH404/],
-    'h1 why stale': [/^stale is down: .*lacks the writes.*\nBoot h4.*--accept-old-copy stale$/s],
+    'h1 why stale': [/^stale is down: .*lacks the writes.*\nTo switch h4 on.*--accept-old-copy stale$/s],
     'h1 why half': [/^half is running on h2.*only one copy/s],
     'h1 why resting': [/^resting is down: .*suspended.*\n.*remove-tags resting/s],
-    'h1 why h4': [/^h4 is down.*fenced at .*ganeti-ha marked it offline \(job 1\).*\nBoot h4/s],
+    'h1 why h4': [/^h4 is down.*fenced at .*ganeti-ha marked it offline \(job 1\).*\nTo switch h4 on/s],
     'h1 why h3': [/^h3 is a member.*\n\nh3\.guests is running on h2/],
-    'h2 why local': [/^The state of local is unknown.*Its node is h4.*\nBoot h4/s],
+    'h2 why local': [/^The state of local is unknown.*Its node is h4.*\nTo switch h4 on/s],
   },
   'a-primary-without-quorum-does-not-write-alone': { 'h3 why db': [/suspended the I\/O of db/] },
   'why-follows-an-instance-from-a-failed-fencing-to-a-failed-repair': {

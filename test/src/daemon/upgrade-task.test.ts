@@ -42,7 +42,7 @@ it('the pause is renewed while an upgrade runs, and ends with it', async () =>
     '--update',
     '',
     '--update',
-    '--delete',
+    '--delete-all',
     '',
   ]));
 

@@ -15,7 +15,7 @@ import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { readFenceDeviceBans } from '../../../src/pacemaker/fence-device-bans.ts';
 import { readFencingDelayRecords } from '../../../src/pacemaker/fencing-delays.ts';
 import { readBootIdsBeforePowerCycle } from '../../../src/pacemaker/power-cycles.ts';
-import { readOfflineCauseRecords, readPowerOnRecords } from '../../../src/pacemaker/return-records.ts';
+import { readOfflineCauseRecords, readPowerCutRecords } from '../../../src/pacemaker/return-records.ts';
 import { readAdminOverrides } from '../../../src/permissions/stored-overrides.ts';
 import { readRepairTagState } from '../../../src/repair/tags.ts';
 import { readLogbook } from '../../../src/report/logbook.ts';
@@ -81,7 +81,7 @@ const READERS: Readonly<Record<string, (env: Env, text: string) => unknown>> = {
     delays: readFencingDelayRecords(env),
     powerCycles: readBootIdsBeforePowerCycle(env),
     offlineCauses: readOfflineCauseRecords(env),
-    powerOns: readPowerOnRecords(env),
+    powerCuts: readPowerCutRecords(env),
     bans: readFenceDeviceBans(env),
   }),
   'tags.txt': (_, text) =>
@@ -96,7 +96,12 @@ const READERS: Readonly<Record<string, (env: Env, text: string) => unknown>> = {
 function readMove(tags: readonly string[]): object | undefined {
   const home = tags.find((tag) => tag.startsWith('ocf:maintenance:home:'))?.split(':')[3];
   const ended = home === undefined ? undefined : listTagsObsoleteOnReturnToNode(tags, home);
-  return ended && Object.fromEntries(ended.filter((tag) => tag.startsWith('ocf:maintenance:')).map((tag) => tag.split(':').slice(2)));
+  return (
+    ended &&
+    Object.fromEntries(
+      ended.filter((tag) => tag.startsWith('ocf:maintenance:')).map((tag) => tag.split(':').slice(2)),
+    )
+  );
 }
 
 /** Returns what the program makes of each file in a sample, as plain JSON. */

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { queryFenceDeviceStatus } from '../../../src/fencing/power-status.ts';
+import { judgePower, queryFenceDeviceStatus } from '../../../src/fencing/power-status.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const machine = scopedMachine();
@@ -30,4 +30,19 @@ it('an agent that crashes is quoted with its exception, and without the tracebac
     kind: 'no-answer',
     message: `fence_apc: exit code 1 (${error})`,
   });
+});
+
+const answers = (...kinds: ('on' | 'off' | 'no-answer')[]) => kinds.map((kind) => ({ kind }));
+
+it('a BMC speaks for the machine, whatever its outlets say', () => {
+  assert.equal(judgePower(answers('off'), answers('on', 'on')), 'off');
+  assert.equal(judgePower(answers('on'), answers('off', 'off')), 'on');
+  assert.equal(judgePower(answers('off', 'on'), []), 'on');
+});
+
+it('outlets say "off" only together, and their "on" proves nothing', () => {
+  assert.equal(judgePower(answers('no-answer'), answers('off', 'off')), 'off');
+  assert.equal(judgePower([], answers('off', 'no-answer')), 'no-answer');
+  assert.equal(judgePower([], answers('on', 'on')), 'no-answer');
+  assert.equal(judgePower([], []), 'no-answer');
 });

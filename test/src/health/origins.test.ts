@@ -93,7 +93,7 @@ const VIEW_FILES = [
   'src/nodes/rules/problems.ts',
   'src/cluster/rules/protection.ts',
   'src/cluster/rules/setting-tags.ts',
-  'src/master/rules/probed-faults.ts',
+  'src/handover/rules/probed-faults.ts',
   'src/state/daemon-progress.ts',
 ];
 

@@ -180,7 +180,7 @@ describe('on the master', () => {
 
 describe('a node that follows another master', () => {
   const follow = (cluster: IdleCluster, wasMaster: boolean) =>
-    cluster.on('h1', (env) => acceptOtherNodeAsMaster(env, ALLOWED, { master: 'h2.lab.test', wasMaster }));
+    cluster.on('h1', (env) => acceptOtherNodeAsMaster(env, ALLOWED, 'h2.lab.test', wasMaster));
 
   for (const [title, wasMaster, left] of [
     ['gives up its own role', true, ''],

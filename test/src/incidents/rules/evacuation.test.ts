@@ -10,6 +10,7 @@ import {
   formatOpenIncidentTag,
 } from '../../../../src/state/incident-tags.ts';
 import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
+import { handoverFacts } from '../../handover/facts.ts';
 import { clusterOf, instance, NOW, passOf } from '../../repair/small-cluster.ts';
 
 const ID = formatIncidentId('0'.repeat(32), 'evacuate');
@@ -115,7 +116,7 @@ table('a node that has lost its storage', [
   ],
 ]);
 
-const MASTER = { master: 'n1', switchover: { able: ['n2', 'n3'], obstacles: '', tried: [], isOpen: false } };
+const MASTER = { master: 'n1', switchover: handoverFacts({ n1: {}, n2: {}, n3: {} }) };
 
 table('a master that reports a fault', [
   ['skips a successor with a fault', { ...MASTER, reports: { n1: NFS, n2: fault('disks') } }, 'n3'],
@@ -129,6 +130,10 @@ table('a master that reports a fault', [
     { ...MASTER, reports: { n1: NFS }, nodes: { n4: { state: 'dead' }, n5: { state: 'dead' } } },
     'GNH420',
   ],
-  ['stays without Pacemaker', { master: 'n1', reports: { n1: NFS } }, 'GNH451'],
+  [
+    'stays without Pacemaker',
+    { master: 'n1', switchover: { ...MASTER.switchover, successors: null }, reports: { n1: NFS } },
+    'GNH451',
+  ],
   ['does not fence itself', { ...MASTER, reports: LOST, nodes: TAGGED }, 'n2'],
 ]);

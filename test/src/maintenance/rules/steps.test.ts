@@ -54,7 +54,6 @@ const FACTS: MaintenanceFacts = {
   isNeeded: false,
   settled: new Map(),
   mayStop: false,
-  hasSuccessor: true,
   permissionContext: permissionContextWith({}, { purpose: 'person' }),
 };
 
@@ -107,7 +106,11 @@ describe('the maintenance of a node', () => {
       ['mark', 'standby', 'done web (it has only local disks)'],
     ],
     ['moves the master role first', master, ['mark', 'standby', 'mark', 'done']],
-    ['refuses a master without a successor', { ...master, hasSuccessor: false }, ['refuse']],
+    [
+      'refuses a master without a successor',
+      { ...master, roleObstacle: { kind: 'refuse', text: 'no node can take the role' } },
+      ['refuse'],
+    ],
     ['leaves stopped instances', { instances: [instance({ ...STOPPED })] }, ['mark', 'standby', 'done']],
     [
       'stops an instance with local disks only with --failover',

@@ -114,7 +114,6 @@ function decided<T>(
   };
   let snapshot: RoleFacts = {
     nowMs: 1,
-    wallClockMs: 100_000,
     acceptsOldConfig: given.acceptsOldConfig ?? false,
     simulated: {},
     runState: 'started',
@@ -193,11 +192,10 @@ table('an unconfirmed master without luxid reports', role, NO_LUXID, [
 
 function start(given: Case): string {
   const limits = { confirmation: 0, manualFailover: 0, preconditions: 0, ...given.limits };
-  const { actions, refusal, wait, consent } = decided(given, (snapshot) => decideStart(snapshot, limits));
+  const { actions, refusal, wait } = decided(given, (snapshot) => decideStart(snapshot, limits));
   const steps = actions.map((action) =>
     'noVoting' in action && action.noVoting ? `${action.do} --no-voting` : String(action.do),
   );
-  if (consent !== undefined) steps.unshift(`consent(${Object.values(consent).join(' ')})`);
   if (refusal !== undefined) steps.push(formatProblem(refusal));
   if (wait !== undefined) steps.push('wait', wait.for);
   return steps.join(' ');
@@ -229,25 +227,11 @@ const ONE_OF_THREE = besideCutOff('c', { b: 'fenced', c: 'member' });
 const ONE_OF_FIVE = besideCutOff('c', { b: 'fenced', c: 'member', d: 'member', e: 'member' });
 const TWO_CANDIDATES: Case = { ssconf: { masterNode: 'b', masterCandidates: ['a', 'b'] } };
 table('a start beside a member without its primary network', start, ELSEWHERE, [
-  ['needs the consent of a candidate', ONE_OF_FIVE, `consent(a 10 false c) ${FAILOVER}`],
-  ['does without it with --accept-old-config', { ...ONE_OF_FIVE, ...ALLOW }, FAILOVER],
+  ['refuses while a candidate is cut off', ONE_OF_FIVE, /^GNH104 no configuration serial from c/],
+  ['does without its serial with --accept-old-config', { ...ONE_OF_FIVE, ...ALLOW }, FAILOVER],
   ['does not ask a regular node', { ...ONE_OF_FIVE, ...TWO_CANDIDATES }, FAILOVER],
-  [
-    'asks it if the vote is skipped',
-    { ...ONE_OF_THREE, ...TWO_CANDIDATES },
-    `consent(a 10 true c) ${NO_VOTING}`,
-  ],
-  ['still needs the serials of the others', { ...ONE_OF_FIVE, confd: {} }, /^GNH104 .* from d, e,/],
-  [
-    'needs the consent of the old master',
-    besideCutOff('b', { b: 'member', c: 'member' }),
-    `consent(a 10 false b) ${FAILOVER}`,
-  ],
-  [
-    'never skips the vote beside that master',
-    besideCutOff('b', { b: 'member' }),
-    /^GNH105 b .*b without its primary network/,
-  ],
+  ['never skips the vote beside it', ONE_OF_THREE, /^GNH104 no configuration serial from c/],
+  ['refuses while the old master is cut off', besideCutOff('b', { b: 'member', c: 'member' }), /^GNH104 /],
 ]);
 
 table('a start on another node than the master', start, DEAD_MASTER, [

@@ -14,10 +14,10 @@ import {
   snapshotOf,
   stateOf,
 } from '../../cluster/rules/small-snapshot.ts';
-import { fenceEventOf, returnFactsOf } from './return-facts.ts';
+import { fenceEventOf, LOST_AGE_MS, returnFactsOf } from './return-facts.ts';
 
 const HOUR = 3_600_000;
-const LOST = fenceEventOf('pacemaker', HOUR);
+const LOST = fenceEventOf('pacemaker', LOST_AGE_MS);
 const PAUSE = { id: 'x', who: 'root@a', why: 'upgrade', untilMs: undefined };
 
 type Changes = SnapshotChanges &
@@ -27,8 +27,12 @@ function needed(changes: Parameters<typeof returnFactsOf>[0] = {}) {
   return { returns: returnFactsOf({ isNeeded: true, ...changes }) };
 }
 
-function recorded(ageMs: number): Changes {
-  return { returns: { ...needed().returns, powerOns: [{ node: 'b', atMs: NOW - ageMs }] } };
+function cutAgo(ageMs: number): Changes {
+  return { ...needed({ cutAgeMs: ageMs }), fencings: [fenceEventOf('pacemaker', ageMs)] };
+}
+
+function powerOnsAgo(...agesMs: number[]) {
+  return agesMs.map((ageMs) => fenceEventOf('return', ageMs));
 }
 
 function decide({ fencings = [LOST], powerOns = [], third = 'member online', ...changes }: Changes) {
@@ -56,8 +60,11 @@ table('a fenced node is switched on', 'power-on', {
     returns: returnFactsOf(),
     set: { onReturn: 'readmit' },
   },
-  'a day after its last power-on': recorded(DAY),
-  'if the last master died before its request': recorded(60_000),
+  'if it was fenced while it booted after a cold start': needed({ cause: 'down' }),
+  'in its third outage of a day': { powerOns: powerOnsAgo(HOUR, 2 * HOUR) },
+  'a day after the first of three power-ons': { powerOns: powerOnsAgo(HOUR, 2 * HOUR, DAY) },
+  'just within half an hour of the fencing': cutAgo(HOUR / 2 - 1),
+  'after a fencing for a fault of its network': { fencings: [fenceEventOf('fault', LOST_AGE_MS)] },
   'after a second fencing that only renewed the proof': { fencings: [fenceEventOf('missing', 0), LOST] },
   'although an administrator fenced it in an earlier outage': {
     fencings: [LOST, fenceEventOf('person', 2 * HOUR)],
@@ -77,33 +84,39 @@ table('the power-on waits', 'wait', {
   'until the node is marked offline': { node: {}, ...needed({ offline: [] }) },
   'for a job that changes the node': { jobs: ['OOB_COMMAND(b)'] },
   'until it is known who marked the node offline': needed({ serial: 6 }),
+  'for the record of a fencing that has only just ended': {
+    fencings: [fenceEventOf('pacemaker', 5_000)],
+  },
   'for another fencing of the node': { fencings: [fenceEventOf('missing', 0, 'pending'), LOST] },
 });
 
 table('the node stays off', 'blocked', {
   'after gnt-ha fence, even if Pacemaker fenced it too': {
-    fencings: [LOST, fenceEventOf('person', HOUR + 5_000)],
+    fencings: [LOST, fenceEventOf('person', LOST_AGE_MS + 5_000)],
   },
   'after a gnt-ha fence that only the record remembers': needed({ cause: 'fenced-by-hand' }),
-  'after a shutdown that only the record remembers': needed({ cause: 'down' }),
-  'after a fencing for a fault': { fencings: [fenceEventOf('fault', HOUR)] },
+  'if it had no power when it was fenced': { returns: { ...needed().returns, powerCuts: {} } },
+  'if only the fencing of an earlier outage has cut its power': {
+    fencings: [fenceEventOf('pacemaker', 60_000), LOST],
+  },
+  'half an hour after the fencing': cutAgo(HOUR / 2),
+  'if a later fencing has only renewed the proof': {
+    ...cutAgo(HOUR),
+    fencings: [fenceEventOf('missing', 0), fenceEventOf('pacemaker', HOUR)],
+  },
   'if it has reported a fault': {
     node: { offline: true, tags: ['maintd:repairready:00000000-0000-4000-8000-000000000001'] },
   },
-  'after gnt-ha recover': { fencings: [fenceEventOf('recover', HOUR)] },
+  'after gnt-ha recover': { fencings: [fenceEventOf('recover', LOST_AGE_MS)] },
   'if an administrator marked it offline': needed({ cause: 'not-ours' }),
   'during a pause': { overrides: { kind: 'ok', value: { pauses: [PAUSE], liftedLimits: [] } } },
   'during its maintenance': { node: { offline: true, tags: ['ocf:maintenance:on'] } },
   'in maintenance mode': { maintenanceMode: true },
   'while its fence device is silent': { returns: { ...needed().returns, withSilentDevices: ['b'] } },
-  'after a gnt-ha fence that only a provisional record remembers': needed({
-    cause: 'fenced-by-hand',
-    serial: 0,
-  }),
   'without quorum': { quorum: false },
-  'within a day of its last power-on': recorded(DAY - 1),
-  'within a day of an attempt that seemed to fail': {
-    powerOns: [fenceEventOf('return', 2 * HOUR, 'failed')],
+  'after three power-ons in a day': { powerOns: powerOnsAgo(HOUR, 2 * HOUR, DAY - 1) },
+  'if one of the three seemed to fail': {
+    powerOns: [...powerOnsAgo(HOUR, 3 * HOUR), fenceEventOf('return', 2 * HOUR, 'failed')],
   },
   'if the absent nodes could elect a master': { third: 'left clean-stop' },
 });
@@ -111,7 +124,6 @@ table('the node stays off', 'blocked', {
 table('a power-on is reported as failed', 'failed', {
   'if the device has failed': { powerOns: [fenceEventOf('return', 0, 'failed')] },
   'if the node has not joined after ten minutes': { powerOns: [fenceEventOf('return', 600_000)] },
-  'if no request has reached Pacemaker for three minutes': recorded(180_000),
 });
 
 describe('the cause of an offline flag', () => {
@@ -120,11 +132,11 @@ describe('the cause of an offline flag', () => {
     node: 'b',
     source: 'ocf:ganeti:ganeti-node',
     autoPromote: false,
-    receivedMs: NOW - HOUR,
-    endedMs: NOW - HOUR,
+    receivedMs: NOW - LOST_AGE_MS,
+    endedMs: NOW - LOST_AGE_MS,
   };
 
-  function determine({ jobs = [job], changedMs = NOW - HOUR, fencings = [LOST], recordedJob = 1 }) {
+  function determine({ jobs = [job], changedMs = NOW - LOST_AGE_MS, fencings = [LOST], recordedJob = 1 }) {
     const entry = snapshotOf({ node: { changedMs } }).ganeti?.nodes[1] ?? assert.fail();
     const state = { ...stateOf('b', 'fenced fencing-proven'), fencings };
     return determineOfflineCause(entry, state, jobs, {

@@ -5,10 +5,14 @@ import type { FenceEvent } from '../../../../src/pacemaker/crm-mon.ts';
 import type { OfflineCause } from '../../../../src/pacemaker/return-records.ts';
 import { NOW } from '../../cluster/rules/small-snapshot.ts';
 
+/** How long ago the fencing has cut the power of `b`. */
+export const LOST_AGE_MS = 20 * 60_000;
+
 /** By default, ganeti-ha has marked `b` offline after its loss, the failovers have ended, and nothing needs `b`. */
 export function returnFactsOf({
   cause = 'lost' as OfflineCause,
   serial = 7,
+  cutAgeMs = LOST_AGE_MS,
   isNeeded = false,
   isRecovering = false,
   possiblyUp = [] as readonly string[],
@@ -17,7 +21,7 @@ export function returnFactsOf({
   return {
     needs: { nodes: isNeeded ? [{ node: 'b', instance: 'db' }] : [], isRecovering, offline, possiblyUp },
     causes: [{ node: 'b', cause, serial, job: 1 }],
-    powerOns: [],
+    powerCuts: { b: NOW - cutAgeMs },
     needsMaster: false,
   };
 }

@@ -327,16 +327,16 @@ for (const [title, given, rest] of [
     ON_DRBD,
     { permissionContext: permissionContextWith({ ...REPAIRS_OFF, pause: 'paused' }) },
   ],
-  [
-    'our own failover is queued behind it',
-    ON_DRBD,
-    { clusterTags: [`${P}failover`], permissionContext: permissionContextWith() },
-  ],
 ] as const) {
   test(`no job gives way to the offline job for a guest if ${title}`, () => {
     assert.deepEqual([...collectBeforeOffline(given, rest).jobs], []);
   });
 }
+
+test('the offline job also counts as recovery if our own failover is queued behind it', () => {
+  const rest = { clusterTags: [`${P}failover`], permissionContext: permissionContextWith() };
+  assert.deepEqual([...collectBeforeOffline(ON_DRBD, rest).jobs], [[9, 'web1']]);
+});
 
 test('no job gives way for a crashed guest, which harep does not start', () => {
   const jobs = [repairJob(7, { status: 'unfinished', isReconciling: true })];

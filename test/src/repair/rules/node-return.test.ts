@@ -7,32 +7,36 @@ import { formatReadmittedTag } from '../../../../src/ganeti/node-roles.ts';
 import type { FenceEvent } from '../../../../src/pacemaker/crm-mon.ts';
 import { describeNodeReturn } from '../../../../src/repair/rules/node-state.ts';
 import { NOW, stateOf } from '../../cluster/rules/small-snapshot.ts';
-import { fenceEventOf } from '../../nodes/rules/return-facts.ts';
+import { fenceEventOf, LOST_AGE_MS } from '../../nodes/rules/return-facts.ts';
 
 function describeReturn({
   fencedBy = 'pacemaker',
   powerOns = [] as FenceEvent[],
   tags = [] as readonly string[],
   setting = 'needed',
+  powerCuts = { b: NOW - LOST_AGE_MS } as Record<string, number>,
 }) {
   const state = {
     ...stateOf('b', 'fenced fencing-proven'),
-    fencings: [fenceEventOf(fencedBy, 3_600_000)],
+    fencings: [fenceEventOf(fencedBy, LOST_AGE_MS)],
     powerOns,
   };
-  return describeNodeReturn(
-    { tags } as ConfiguredNode,
-    state,
-    [`ocf:node-offline:on-return:${setting}`],
-    NOW,
-  );
+  return describeNodeReturn({ tags } as ConfiguredNode, state, {
+    clusterTags: [`ocf:node-offline:on-return:${setting}`],
+    powerCuts,
+    nowMs: NOW,
+  });
 }
 
 it('a fenced node is expected back only if ganeti-ha may switch it on', () => {
   assert.deepEqual(describeReturn({}), { isExpectedBack: true });
   assert.deepEqual(describeReturn({ setting: 'offline' }), {});
   assert.deepEqual(describeReturn({ fencedBy: 'person' }), {});
-  assert.deepEqual(describeNodeReturn({} as ConfiguredNode, undefined, [], NOW), {});
+  assert.deepEqual(
+    describeNodeReturn({} as ConfiguredNode, undefined, { clusterTags: [], powerCuts: {}, nowMs: NOW }),
+    {},
+  );
+  assert.deepEqual(describeReturn({ powerCuts: {} }), {});
 });
 
 it('a successful power-on counts for ten minutes, and a failed one not at all', () => {

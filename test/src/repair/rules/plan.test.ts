@@ -445,7 +445,10 @@ table('a new repair', {
   'cleans up outdated tags when no job works on the instance': [
     [
       { tags: [MAY, pending('a'), result('a', 'success')] },
-      { state: 'needs-repair', action: retag([begun('id-1', 'failover')], [pending('a'), result('a', 'success')]) },
+      {
+        state: 'needs-repair',
+        action: retag([begun('id-1', 'failover')], [pending('a'), result('a', 'success')]),
+      },
     ],
     [
       { tags: [MAY, pending('a'), result('a', 'success')], jobs: [job(7, RUNNING)] },

@@ -80,13 +80,13 @@ describe('the fencing levels', () => {
       waitSeconds: 30,
     });
     assert.deepEqual(levelsIn(xml).slice(0, 3), [
-      'h1 1 fence-h1',
-      'h1 2 fence2-h1-1,fence2-h1-2',
+      'h1 1 ganeti-wait-1,fence-h1',
+      'h1 2 ganeti-wait-2,fence2-h1-1,fence2-h1-2',
       'h1 3 watchdog',
     ]);
   });
 
-  it('each begin with a waiting device of their own, if there is no watchdog', () => {
+  it('each begin with a waiting device of their own', () => {
     const { xml = '' } = planFencingLevels({
       facts: TWO,
       devices: [...BMCS, ...STRIPS],
@@ -172,7 +172,10 @@ describe('the fencing levels', () => {
       present,
       waitSeconds: 30,
     });
-    assert.deepEqual([levelsIn(xml), foreign, removals], [['h2 1 fence-h2', 'h2 3 watchdog'], ['h1'], []]);
+    assert.deepEqual(
+      [levelsIn(xml), foreign, removals],
+      [['h2 1 ganeti-wait-1,fence-h2', 'h2 3 watchdog'], ['h1'], []],
+    );
   });
 });
 

@@ -1,10 +1,12 @@
-// Tests when a sick master hands its role over, and to whom.
+// Tests when the master role may move, and to whom.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decideMasterHandover, isReplacementOfMasterDue } from '../../../../src/master/rules/handover.ts';
+import { decideHandover, type HandoverFacts, listCandidates } from '../../../../src/handover/rules/decide.ts';
+import { isFencingOfMasterDue, planSickMasterRequest } from '../../../../src/handover/rules/sick-master.ts';
 import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
-import { NOW, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
+import { NOW, pacemakerNode } from '../../cluster/rules/small-snapshot.ts';
+import { handoverFacts, type Nodes } from '../facts.ts';
 
 const mark = (word: string, secondsAgo: number): string => `${NOW / 1_000 - secondsAgo}:${word}`;
 const sick = (part: string, secondsAgo = 60) => ({ [UNHEALTHY_NODE_ATTRIBUTE]: mark(part, secondsAgo) });
@@ -12,24 +14,47 @@ const tried = (secondsAgo: number, word = 'over') => ({
   [MASTER_HANDOVER_ATTRIBUTE]: mark(word, secondsAgo),
 });
 
-/** `nodes`: the attributes of each node. `a` is the master, and all other living nodes could take the role. */
-function decide(nodes: Readonly<Record<string, Record<string, string> | 'fenced'>>): string {
-  const { cluster, ssconf } = snapshotOf();
-  const states = Object.entries(nodes).map(([name, attributes]) =>
-    attributes === 'fenced'
-      ? stateOf(name, 'fenced fencing-proven')
-      : { ...stateOf(name, 'member online'), pacemaker: pacemakerNode(name, { attributes }) },
-  );
-  const nodeList = Object.keys(nodes);
-  const able = nodeList.filter((name) => name !== 'a' && nodes[name] !== 'fenced');
-  const decision = decideMasterHandover(
-    { nowMs: NOW, cluster: { ...cluster, states }, ssconf: { ...ssconf, nodeList } },
-    { able, unable: [], stopped: null, remedy: null },
-  );
-  if (decision.kind === 'stay') return decision.problem.text;
-  if (decision.kind !== 'offer') return decision.kind;
-  return `offer ${decision.to.join(' ')}${decision.waitsForJobs ? '' : ' despite jobs'}`;
+/** Returns what a sick master `a` does before it asks any other node. */
+function decide(nodes: Nodes): string {
+  const facts = handoverFacts(nodes);
+  const request = planSickMasterRequest(facts);
+  if (request === undefined) return 'wait';
+
+  const candidates = listCandidates(facts, request);
+  if ('kind' in candidates) return candidates.kind === 'wait' ? 'wait' : candidates.text;
+  return `offer ${candidates.join(' ')}${request.awaits === 'no-job' ? ' despite jobs' : ''}`;
 }
+
+/** Returns the kind of decision for a fault, a switchover and a standby. */
+function decideForEachCaller(nodes: Nodes, changes: Partial<HandoverFacts> = {}): readonly string[] {
+  return (['fault', 'switchover', 'standby'] as const).map(
+    (reason) => decideHandover(handoverFacts(nodes, changes), { reason, awaits: 'all-jobs' }).kind,
+  );
+}
+
+test('each caller meets the same obstacles', () => {
+  const nodes = { a: {}, b: {}, c: {} };
+  const { poll } = handoverFacts(nodes);
+  const silent = { peer: 'c', report: { kind: 'no-reply', reason: 'timeout' } } as const;
+  const cases: readonly (readonly [Partial<HandoverFacts>, string])[] = [
+    [{}, 'move'],
+    [{ poll: { ...poll, peerAnswers: [silent] } }, 'refuse'],
+    [{ poll: { ...poll, noded: new Map() } }, 'refuse'],
+    [{ poll: { ...poll, mySerial: 8 } }, 'wait'],
+    [{ isAtRest: false }, 'wait'],
+    [{ jobs: [{ id: 3, status: 'running', summary: [] }] }, 'wait'],
+    [{ jobs: [{ id: 3, status: 'queued', summary: [] }] }, 'move'],
+    [{ successors: null }, 'refuse'],
+  ];
+  for (const [changes, kind] of cases) {
+    assert.deepEqual(decideForEachCaller(nodes, changes), [kind, kind, kind]);
+  }
+});
+
+test('earlier attempts limit only an automatic handover, and those of an administrator do not count', () => {
+  assert.deepEqual(decideForEachCaller({ a: {}, b: tried(60) }), ['refuse', 'move', 'move']);
+  assert.deepEqual(decideForEachCaller({ a: tried(60, 'asked'), b: {} }), ['move', 'move', 'move']);
+});
 
 test('a master keeps its role while it is well, and through a short sickness', () => {
   assert.equal(decide({ a: {}, b: {} }), 'wait');
@@ -68,10 +93,10 @@ test('the role stays if the nodes that can store a new ssconf are no majority', 
   assert.equal(decide({ a: sick('/run'), b: {}, c: 'fenced' }), 'offer b despite jobs');
 });
 
-test('a master without its primary network asks to be replaced, but only once in 15 minutes', () => {
+test('a master without its primary network asks to be fenced, but only once in 15 minutes', () => {
   const others = { b: {}, c: {} };
-  assert.equal(decide({ a: sick('network'), ...others }), 'ask-for-replacement');
-  assert.equal(decide({ a: { ...sick('network'), ...tried(5, 'fence') }, ...others }), 'ask-for-replacement');
+  assert.equal(decide({ a: sick('network'), ...others }), 'offer b c');
+  assert.equal(decide({ a: { ...sick('network'), ...tried(5, 'fence') }, ...others }), 'offer b c');
   assert.match(decide({ a: { ...sick('network'), ...tried(899) }, ...others }), /attempted recently/);
 });
 
@@ -82,13 +107,13 @@ test('a master that cannot vote stays unless the other nodes are a majority', ()
   assert.equal(decide({ a: sick('ganeti-luxid'), b: {}, c: 'fenced' }), 'offer b despite jobs');
 });
 
-test('a master is replaced only if it has asked for that 30 s ago, and is still cut off', () => {
+test('a master is fenced only if it has asked for that 30 s ago, and is still cut off', () => {
   const isDue = (attributes: Record<string, string>): boolean =>
-    isReplacementOfMasterDue(pacemakerNode('a', { attributes }), NOW);
+    isFencingOfMasterDue(pacemakerNode('a', { attributes }), NOW);
 
   assert.equal(isDue({ ...sick('network'), ...tried(30, 'fence') }), true);
   assert.equal(isDue({ ...sick('network'), ...tried(29, 'fence') }), false);
   assert.equal(isDue({ ...sick('network'), ...tried(30) }), false);
-  assert.equal(isDue({ ...sick('network'), ...tried(30, 'move:12') }), true);
+  assert.equal(isDue({ ...sick('network'), ...tried(30, 'move:12') }), false);
   assert.equal(isDue(tried(30, 'fence')), false);
 });

@@ -47,11 +47,12 @@ export function isRecoveryWaiting(
 const REPAIR_NETWORK = DEFAULT_REMEDIES[Reason.primaryNetworkLost];
 
 /** Returns the problem of a member that is cut off from most other members on the primary network. */
-export function describeLostPrimaryNetwork(node: string, { primaryIps }: Ssconf): Problem {
+export function describeLostPrimaryNetwork(node: string, { primaryIps, masterNode }: Ssconf): Problem {
+  const effect = node === masterNode ? ' No instance is repaired while it has the master role.' : '';
   return {
     code: Reason.primaryNetworkLost,
     node,
-    text: `${node} has lost its link to the primary network (${primaryIps.get(node)}); only Corosync still reaches it.`,
+    text: `${node} has lost its link to the primary network (${primaryIps.get(node)}); only Corosync still reaches it.${effect}`,
   };
 }
 

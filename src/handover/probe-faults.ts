@@ -13,6 +13,7 @@ import {
   probeNoded,
   probeWconfd,
 } from '../ganeti/probes.ts';
+import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import {
@@ -22,9 +23,7 @@ import {
   trackProbedFault,
 } from '../state/host-faults.ts';
 import { readMasterRoleRunState } from '../state/run-state.ts';
-import { listCutOffFollowers } from './rules/claim.ts';
 import { describeLostPrimaryNetwork, findGracePeriodMs, isRecoveryWaiting } from './rules/probed-faults.ts';
-import type { OwnNodeIdentity } from './rules/role.ts';
 
 const PROBE_TIMEOUT_MS = 5_000;
 
@@ -70,11 +69,7 @@ export async function findLastingFault(
   broken: BrokenDaemon | undefined,
 ): Promise<HostFault | undefined> {
   const { me, ssconf } = self;
-
-  // The silence of a node that is known to have lost its own link says nothing about this host.
-  const followers = listCutOffFollowers(cluster, me);
-  const states = cluster.states.filter(({ node }) => !followers.includes(node));
-  const isCutOff = await isCutOffFromPrimaryNetwork(env, self, { states });
+  const isCutOff = await isCutOffFromPrimaryNetwork(env, self, cluster);
 
   const lastedMs = trackProbedFault(env, isCutOff ? 'network' : broken?.daemon);
   const graceMs = findGracePeriodMs({
