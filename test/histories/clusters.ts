@@ -8,6 +8,9 @@ const TAGS = {
   'quorum-device': [],
 };
 
+/** How long a server needs to boot after its fence device has switched it on. */
+export const BOOT_MS = 4 * 60_000;
+
 export interface HistoryCluster {
   /** For example `3-armed`. */
   readonly name: string;
@@ -26,6 +29,7 @@ function makeCluster(nodes: number, variant: HistoryCluster['variant']): History
   const json = JSON.stringify({
     hosts: nodes,
     fencing_waits: true,
+    boot_seconds: BOOT_MS / 1_000,
     stonith_enabled: isArmed,
     tags: ['ganeti:watcher:autorepair:failover', ...TAGS[variant]],
     ...(variant === 'quorum-device' ? { quorum_device: true } : {}),

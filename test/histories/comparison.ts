@@ -2,11 +2,12 @@
 
 import type { RealInstance } from '../simulator/ganeti/instances.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import { BOOT_MS } from './clusters.ts';
 import { type ExceptionName, findException } from './exceptions.ts';
 import type { Run } from './run.ts';
 
 /** How much later a guest may write in the armed cluster. */
-const ALLOWED_MS = 5 * 60_000;
+const ALLOWED_MS = 5 * 60_000 + BOOT_MS;
 
 /** The interval at which the two clusters are compared. */
 export const COMPARE_MS = 10_000;
@@ -28,7 +29,7 @@ export class Comparison {
     this.alone = alone;
   }
 
-  /** Whether the five minutes of some guest are running. */
+  /** Whether the allowed time of some guest is running. */
   get isGuestOverdue(): boolean {
     return [...this.#outages.values()].some(({ exception }) => exception === undefined);
   }

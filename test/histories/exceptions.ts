@@ -49,12 +49,15 @@ export const EXCEPTIONS: readonly Exception[] = [
   },
   {
     name: 'fencedAgain',
-    example: { cluster: '5-armed', history: 'restart-switch h2, restart-switch h2' },
-    applies: (outage) => needsNode(outage, (host) => isOffAgain(outage.run, host)),
+    example: {
+      cluster: '5-armed',
+      history: 'restart-switch h2, restart-switch h2, restart-switch h2, restart-switch h2',
+    },
+    applies: (outage) => needsNode(outage, (host) => isLeftOff(outage.run, host)),
   },
   {
     name: 'administrator',
-    example: { cluster: '3-armed', history: 'cut h2, heal h2 1m, boot h2 2m, shutdown h3' },
+    example: { cluster: '3-armed', history: 'power-off h3 1m, pause h1 1m, boot h3' },
     applies: isHeldByAdministrator,
   },
 ];
@@ -72,17 +75,21 @@ function listQuorateHosts({ sim: { world, pacemaker } }: Run): readonly SimHost[
 function isOutside(run: Run, host: SimHost): boolean {
   const quorate = listQuorateHosts(run);
   const isCutOff = quorate.every(({ segment }) => segment !== host.segment);
-  return quorate.length > 0 && (isCutOff || run.withoutCorosync.has(host.name));
+  return quorate.length > 0 && (isCutOff || !host.hasPrimaryNetwork || run.withoutCorosync.has(host.name));
 }
 
 function isOffInBoth(alone: SimCluster, { on, name }: SimHost): boolean {
   return !on && !alone.world.host(name)?.on;
 }
 
-/** Whether a new failure has left the host off after its one power-on of the day. No history lasts longer. */
-function isOffAgain(run: Run, host: SimHost): boolean {
-  const powerOnMs = host.on ? undefined : run.findPowerOnMs(host);
-  return powerOnMs !== undefined && run.hasTyped(['cut', 'power-off', 'systemctl-poweroff'], powerOnMs);
+/** Whether the host is off, and was fenced over half an hour ago or has been switched on three times. */
+function isLeftOff(run: Run, host: SimHost): boolean {
+  const powerOnsMs = run.listSwitchingsMs('on', host);
+  const bootMs = run.bootedMs.get(host.name) ?? 0;
+  const fencedMs = run.listSwitchingsMs('off', host).find((ms) => ms > bootMs) ?? run.nowMs;
+
+  const isOff = !host.on && host.booting === undefined;
+  return isOff && (powerOnsMs.length >= 3 || run.nowMs - fencedMs >= 30 * 60_000);
 }
 
 function isFencedByHand({ fencedByHand, sim }: Run, { name }: SimHost): boolean {
@@ -129,7 +136,7 @@ function needsNode({ run, alone, guest }: Case, isMissing: (host: SimHost) => bo
     .filter(({ name }) => guest.copies.some(({ on, copy }) => on === name && copy.state === 'good'))
     .filter((host) => !mayHaveMissedWrites(run, host, guest.entry.primary_node));
   const isBeyondReach = (host: SimHost): boolean =>
-    isOffInBoth(alone, host) || [isOutside, isOffAgain, isFencedByHand, isForked].some((is) => is(run, host));
+    isOffInBoth(alone, host) || [isOutside, isLeftOff, isFencedByHand, isForked].some((is) => is(run, host));
 
   return guest.runsOn.length === 0 && holders.every(isBeyondReach) && holders.some(isMissing);
 }

@@ -19,12 +19,6 @@ export const LIMITS: readonly Limit[] = [
     explains: /^invariant (9: |3: luxid works on h\d and h\d)/,
     applies: isSurvivorLeftOut,
   },
-  {
-    title: 'A node that was down continues alone.',
-    example: { cluster: '3-armed', history: 'power-off h2, carry-on-outdated h2' },
-    explains: /^advice: status stays at GNH434$/,
-    applies: ({ scenario }) => scenario.includes('carry-on-outdated'),
-  },
 ];
 
 /** Whether a node was told to run without a majority, and the first majority afterwards did not include it. */

@@ -56,8 +56,17 @@ const RACK: Scope = {
 /** Histories in which the cluster switches a node on, whose daemons and watcher could then start a second writer. */
 const POWER_ON: Scope = {
   name: 'power-on',
-  kinds: ['drop-out', 'drop-out-migrating', 'drop-out-and-lose-master', 'cut', 'heal'],
+  kinds: ['drop-out', 'drop-out-migrating', 'drop-out-in-backup', 'drop-out-and-lose-master', 'cut', 'heal'],
   steps: 1,
+  hasAll: false,
+  hasShortPauses: false,
+};
+
+/** Histories in which a node still is a member of Corosync, but Ganeti cannot reach it. */
+const PRIMARY_NETWORK: Scope = {
+  name: 'primary-network',
+  kinds: ['cut-primary', 'heal', 'power-off'],
+  steps: 2,
   hasAll: false,
   hasShortPauses: false,
 };
@@ -105,7 +114,7 @@ export function listScopes({ nodes, isArmed, variant }: HistoryCluster): readonl
     { name: 'quick-power', ...power, hasShortPauses: true, steps: { 2: 4, 3: 3 }[nodes] ?? 2 },
     { name: 'quick-outages', ...outages, hasShortPauses: true, steps: nodes === 5 ? 1 : 2 },
     ...(isArmed ? [COLD_START, POWER_ON] : []),
-    ...(isArmed && nodes === 3 ? [GATE, STOPPED, OUTDATED] : []),
+    ...(isArmed && nodes === 3 ? [GATE, STOPPED, OUTDATED, PRIMARY_NETWORK] : []),
     ...(isArmed && nodes === 5 ? [RACK] : []),
     ...(nodes === 3 ? [JOBS] : []),
     { name: 'power', ...power, hasShortPauses: false, steps: nodes === 5 ? 3 : 6 },

@@ -33,6 +33,8 @@ export class Run {
   readonly shutDown = new Set<string>();
   /** The hosts for which the administrator has run `gnt-ha fence`. */
   readonly fencedByHand = new Set<string>();
+  /** When each host has last booted. */
+  readonly bootedMs = new Map<string, number>();
   readonly beganMs: number;
   /** Undefined in a cluster that only observes, and once the administrator has begun to follow the advice. */
   comparison: Comparison | undefined;
@@ -66,7 +68,10 @@ export class Run {
         if (this.stopping.has(name)) this.shutDown.add(name);
         this.stopping.delete(name);
       },
-      booted: ({ name }) => void this.shutDown.delete(name),
+      booted: ({ name }) => {
+        this.shutDown.delete(name);
+        this.bootedMs.set(name, this.nowMs);
+      },
     });
   }
 
@@ -84,15 +89,15 @@ export class Run {
     if (this.comparison !== undefined) repeatCommand(this.comparison.alone, command);
   }
 
-  /** Returns when the cluster first tried to switch this host on. */
-  findPowerOnMs({ name }: SimHost): number | undefined {
-    const attempt = `fencing: on ${name} `;
-    return this.sim.world.lines.find(({ text }) => text.startsWith(attempt))?.ms;
+  /** Returns the times at which the cluster has switched this host on or off. */
+  listSwitchingsMs(action: 'on' | 'off', { name }: SimHost): readonly number[] {
+    const done = `fencing: ${action} ${name} done`;
+    return this.sim.world.lines.filter(({ text }) => text.startsWith(done)).map(({ ms }) => ms);
   }
 
-  /** Whether one of these commands was given after this time. */
-  hasTyped(verbs: readonly string[], sinceMs = 0): boolean {
-    return this.#commands.some(({ verb, atMs }) => verbs.includes(verb) && this.beganMs + atMs > sinceMs);
+  /** Whether one of these commands was given. */
+  hasTyped(verbs: readonly string[]): boolean {
+    return this.#commands.some(({ verb }) => verbs.includes(verb));
   }
 
   /** Advances the cluster to this time, and with it the cluster that runs Ganeti alone. */

@@ -1,6 +1,7 @@
 // Describes the state of a simulated cluster without its times and serial numbers, so that states can be compared.
 
 import { hash } from 'node:crypto';
+import { POWER_ON_WINDOW_MS } from '../../src/cluster/rules/power-history.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import type { Configuration } from '../simulator/ganeti/config.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
@@ -67,7 +68,11 @@ function describeLastingState(run: Run, host: SimHost): object {
   return {
     neighbors: world.hosts.filter(({ segment }) => segment === host.segment).map(({ name }) => name),
     isUnplugged: faults.fencingFails.has(host.name),
-    wasSwitchedOn: run.findPowerOnMs(host) !== undefined,
+    hasPrimaryNetwork: host.hasPrimaryNetwork,
+    isBooting: host.booting !== undefined,
+    // Numbers are left out of the state, so the count is spelled out.
+    powerOns: run.listSwitchingsMs('on', host).map(() => 'on'),
+    mayBeSwitchedOn: run.nowMs - (run.listSwitchingsMs('off', host).at(-1) ?? run.nowMs) < POWER_ON_WINDOW_MS,
     config: config && describeConfig(config),
     // The order of the serial numbers decides who may become master.
     newerConfigs: world.hosts.filter((other) => serialOf(other) > serialOf(host)).map(({ name }) => name),

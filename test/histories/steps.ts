@@ -45,9 +45,10 @@ const STEP_KINDS = {
     isPossible: isConnected,
     act: (run, { name }) => run.type(`cut ${name}`),
   },
+  'cut-primary': { isPossible: isConnected, act: (run, { name }) => run.type(`cut-primary ${name}`) },
   heal: {
     hasAll: true,
-    isPossible: (_, { segment }) => segment !== 0,
+    isPossible: (_, { segment, hasPrimaryNetwork }) => segment !== 0 || !hasPrimaryNetwork,
     act: (run, { name }) => run.type(`heal ${name}`),
   },
   readmit: {
@@ -67,6 +68,7 @@ const STEP_KINDS = {
   },
   'die-migrating': { isPossible: (run, host) => findMigration(run, host) !== undefined, act: dieMigrating },
   migrate: { isPossible: (run, host) => findMigration(run, host) !== undefined, act: startMigration },
+  'drop-out-in-backup': { isPossible: isConnected, act: dropOutInBackup },
   'take-over-in-backup': { isPossible: mayTakeOver, act: takeOverInBackup },
   'boot-without-corosync': {
     isPossible: (_, { on }) => !on,
@@ -158,8 +160,8 @@ function isInService(run: Run, { on, name }: SimHost): boolean {
   return on && !run.stopping.has(name);
 }
 
-function isConnected(_: Run, { on, segment }: SimHost): boolean {
-  return on && segment === 0;
+function isConnected(_: Run, { on, segment, hasPrimaryNetwork }: SimHost): boolean {
+  return on && segment === 0 && hasPrimaryNetwork;
 }
 
 function isOnWithGanetiAlone({ comparison }: Run, host: SimHost): boolean {
@@ -194,12 +196,19 @@ function dropOut(run: Run, { name }: SimHost): Promise<void> {
   return cutBriefly(run, name);
 }
 
+/** Cuts a node off briefly, during a backup that would end after the next step. */
+async function dropOutInBackup(run: Run, host: SimHost): Promise<void> {
+  run.type(`export-instance web ${findConsole(run)?.name} 25m noshutdown`);
+  await run.wait(10_000);
+  await dropOut(run, host);
+}
+
 /** Cuts the power of the master at the moment when the cluster has switched a fenced node on. */
 async function dropOutAndLoseMaster(run: Run, host: SimHost): Promise<void> {
   const limitMs = run.nowMs + 3 * 60_000;
 
   await dropOut(run, host);
-  while (!host.on && run.nowMs < limitMs) await run.wait(500);
+  while (host.booting === undefined && run.nowMs < limitMs) await run.wait(500);
   await takeStep(run, { name: 'power-off', target: findConsole(run)?.name ?? '' });
 }
 
