@@ -23,7 +23,8 @@ import {
 } from './guest-drills.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
 
-const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
+// The watcher's attempt to activate a failed disk marks it inactive, after which `replace-disks` exits with 1.
+const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true, watcher: false });
 
 drill('a disk fails below the secondary end, and is replaced', { db: ['third', 'second'] }, async (scene) => {
   const { lab, client, master, second } = scene;

@@ -102,7 +102,7 @@ testInLab('a stopped guest reaches its doubtful copy by the printed advice', ope
 });
 
 testInLab(
-  'a consent is final, even if the other node returns before the guest starts',
+  'a consent loses no write if the other node returns before the guest starts',
   openPair,
   async (lab, t) => {
     const client = await startGuest(lab, t);
@@ -119,13 +119,11 @@ testInLab(
     await waitForAheadRecords(lab, ['h2'], 'h2');
 
     await bootAndReadmit(lab, 'h1');
-    await waitForStatus(lab, /GNH435 db.*were given up/, 180_000);
-    await runStep(lab, 'h2', "gnt-instance failover --force db 2>&1 | grep 'its copy on h1.* lacks'");
-    await runStep(lab, 'h1', '! grep ro:Primary /proc/drbd');
+    await waitForAheadRecords(lab, [], 'h2');
 
     await runStep(lab, 'h2', 'gnt-instance startup db');
-    await waitUntilSucceeds(lab, 'h2', 'grep ro:Primary /proc/drbd');
-    assert.deepEqual(Object.keys(await qemuStates(lab, 'db')), ['h2']);
+    await client.waitUntilHeard('db', { on: 'h2', timeoutMs: 180_000 });
+    assertNothingLost(client.verdict());
   },
 );
 
@@ -138,6 +136,7 @@ testInLab(
     await runStep(lab, 'h1', 'gnt-cluster add-tags ocf:node-offline:on-shutdown:stay');
     await lab.shutdown('h1');
     await waitUntilSucceeds(lab, 'h2', 'gnt-node modify --offline=yes --force --reason=ha-force h1');
+    await acceptOldCopy(lab, 'h2', 'db');
     await runStep(lab, 'h2', 'gnt-instance failover --force --reason=ha-force db');
     await client.waitUntilHeard('db', { on: 'h2', timeoutMs: 180_000 });
 

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
+import { formatSwitchOff } from './node-faults.ts';
 
 /**
  * Runs the documented commands that let `survivor` continue without the `dead` nodes.
@@ -15,6 +16,9 @@ export async function runWithoutMajority(
   dead: readonly string[],
   doubtful?: string,
 ): Promise<void> {
+  // The guide begins with cutting their power. That fails if a BMC is dead, which the commands then accept.
+  await Promise.all(dead.map((host) => lab.exec(survivor, formatSwitchOff(host), { check: false })));
+
   const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));
   await lab.exec(survivor, commands.slice(0, -1).join(' && '), { timeoutMs: 400_000 });
 
