@@ -11,6 +11,7 @@ import type {
   RepairFacts,
   RepairInstance,
   RepairJob,
+  RepairNode,
   SubmittedRepairJob,
 } from '../../../../src/repair/facts.ts';
 import {
@@ -35,6 +36,7 @@ import {
   planned,
   job as repairJob,
   withNode,
+  withObserved,
 } from '../small-cluster.ts';
 
 function job(
@@ -336,6 +338,35 @@ for (const [title, given, rest] of [
 test('the offline job also counts as recovery if our own failover is queued behind it', () => {
   const rest = { clusterTags: [`${P}failover`], permissionContext: permissionContextWith() };
   assert.deepEqual([...collectBeforeOffline(ON_DRBD, rest).jobs], [[9, 'web1']]);
+});
+
+/** Returns the recovery of web1, whose only disks are on h1. The jobs 7 and 8 change h1, and only 8 is unfinished. */
+function collectForLocalGuest(node: Partial<RepairNode>, given: Partial<RepairInstance> = {}) {
+  const others = ['node h1.lab.test'];
+  const jobs = [
+    repairJob(7, { instances: [], others }),
+    repairJob(8, { instances: [], others, status: 'unfinished' }),
+  ];
+  const cluster = clusterWith({ template: 'plain', ...given }, { clusterTags: [`${P}failover`], jobs });
+  const facts = withObserved(withNode(cluster, 'h1.lab.test', node), {
+    state: INSTANCE_STATES.down,
+    mirror: 'none',
+  });
+  return collectRecoveryJobs(facts, planned(facts), []);
+}
+
+test('the readmission of a node that a guest needs is a part of the recovery', () => {
+  assert.deepEqual([...collectForLocalGuest({ state: 'offline-running' }).jobs], [[8, 'web1']]);
+});
+
+test('a job that changes an online node is no part of the recovery', () => {
+  assert.deepEqual([...collectForLocalGuest({ state: 'online' }, { tags: [`${P}suspend`] }).jobs], []);
+});
+
+test('a node is awaited only if a guest needs it, and it is expected back', () => {
+  assert.equal(collectForLocalGuest({ isExpectedBack: true }).isNodeAwaited, true);
+  assert.equal(collectForLocalGuest({}).isNodeAwaited, false);
+  assert.equal(collectForLocalGuest({ isExpectedBack: true }, { adminState: 'down' }).isNodeAwaited, false);
 });
 
 test('no job gives way for a crashed guest, which harep does not start', () => {

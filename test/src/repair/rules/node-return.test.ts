@@ -11,6 +11,7 @@ import { fenceEventOf, LOST_AGE_MS } from '../../nodes/rules/return-facts.ts';
 
 function describeReturn({
   fencedBy = 'pacemaker',
+  ageMs = LOST_AGE_MS,
   powerOns = [] as FenceEvent[],
   tags = [] as readonly string[],
   setting = 'needed',
@@ -18,7 +19,7 @@ function describeReturn({
 }) {
   const state = {
     ...stateOf('b', 'fenced fencing-proven'),
-    fencings: [fenceEventOf(fencedBy, LOST_AGE_MS)],
+    fencings: [fenceEventOf(fencedBy, ageMs)],
     powerOns,
   };
   return describeNodeReturn({ tags } as ConfiguredNode, state, {
@@ -37,6 +38,11 @@ it('a fenced node is expected back only if ganeti-ha may switch it on', () => {
     {},
   );
   assert.deepEqual(describeReturn({ powerCuts: {} }), {});
+});
+
+it('a node that has only just been fenced is expected back, unless a person has fenced it', () => {
+  assert.deepEqual(describeReturn({ ageMs: 1_000, powerCuts: {} }), { isExpectedBack: true });
+  assert.deepEqual(describeReturn({ ageMs: 1_000, powerCuts: {}, fencedBy: 'person' }), {});
 });
 
 it('a successful power-on counts for ten minutes, and a failed one not at all', () => {
