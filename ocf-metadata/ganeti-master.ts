@@ -6,7 +6,7 @@ import { DEBUG_PARAMETER, describeModes, VALIDATE_ALL_TEXT } from './parameters.
 /** Both forms of the master role check the same. */
 export const MASTER_MODES = describeModes('master', {
   partial:
-    'monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node moves the role if that fault lasts.',
+    'monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node restarts that daemon if the fault lasts.',
   full: 'monitor also fails if luxid or wconfd does not answer, or if the master IP address has disappeared. Pacemaker then restarts the resource, which restores them. A failed rapi and a drained job queue are only reported as degraded.',
 });
 

@@ -17,7 +17,7 @@ After a failover, fenced nodes are marked offline in Ganeti.
 
 The settings are Ganeti cluster tags, which gnt-ha setup writes from its configuration file. The key agents.master-mode (the tag ocf:ganeti-master:mode:full) selects what the monitor action checks.
 
-In partial mode (the default), monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node moves the role if that fault lasts.
+In partial mode (the default), monitor only checks whether this node has the master role. A failed daemon does not fail it, but ganeti-node restarts that daemon if the fault lasts.
 
 In full mode, monitor also fails if luxid or wconfd does not answer, or if the master IP address has disappeared. Pacemaker then restarts the resource, which restores them. A failed rapi and a drained job queue are only reported as degraded.
 
