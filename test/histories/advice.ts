@@ -17,7 +17,7 @@ const WAITS_MS = [30_000, 90_000, 240_000, 420_000];
 
 /** These commands only show something. */
 const READS_ONLY =
-  /^gnt-ha (why|status|report|check|incidents)|--dry-run|^gnt-job (info|list)|^gnt-cluster (getmaster|master-ping)/;
+  /^gnt-ha (why|status|report|check|incidents)|--dry-run|^gnt-job (info|list|watch)|^gnt-cluster (getmaster|master-ping)/;
 
 /** Advice for a node that is still missing, or that gives up writes, is wrong when all nodes are back. */
 const NOT_FOLLOWED = /^gnt-ha (recover|fence)[^&]*$|--accept-old-copy/;

@@ -82,14 +82,19 @@ function isOffInBoth(alone: SimCluster, { on, name }: SimHost): boolean {
   return !on && !alone.world.host(name)?.on;
 }
 
-/** Whether the host is off, and was fenced over half an hour ago or has been switched on three times. */
+/**
+ * Whether the host is off, and was fenced over half an hour ago or has been switched on three times. It also stays
+ * off if it got power only in the two seconds of its fencing, after its BMC had said "off".
+ */
 function isLeftOff(run: Run, host: SimHost): boolean {
   const powerOnsMs = run.listSwitchingsMs('on', host);
   const bootMs = run.bootedMs.get(host.name) ?? 0;
   const fencedMs = run.listSwitchingsMs('off', host).find((ms) => ms > bootMs) ?? run.nowMs;
 
   const isOff = !host.on && host.booting === undefined;
-  return isOff && (powerOnsMs.length >= 3 || run.nowMs - fencedMs >= 30 * 60_000);
+  return (
+    isOff && (powerOnsMs.length >= 3 || fencedMs - bootMs < 2_000 || run.nowMs - fencedMs >= 30 * 60_000)
+  );
 }
 
 function isFencedByHand({ fencedByHand, sim }: Run, { name }: SimHost): boolean {
@@ -171,7 +176,7 @@ function waitsForFencing({ run, guest }: Case): boolean {
   const unfenced = world.hosts.filter(({ name }) => faults.fencingFails.has(name) && !ganeti.isOffline(name));
   if (unfenced.length === 0) return false;
 
-  if (guest.runsOn.length > 0) return run.cluster.nodes === 2 && run.cluster.variant !== 'quorum-device';
+  if (guest.runsOn.length > 0) return run.cluster.nodes === 2;
 
   // The votes of offline nodes may be outdated, so a master that depends on them may have been replaced.
   const voters = listQuorateHosts(run).filter(({ name }) => !ganeti.isOffline(name));
