@@ -130,7 +130,7 @@ async function setPrimaryNode(operation: Operation): Promise<null> {
 
 /** Moves a DRBD mirror to a new secondary node. Only the mode `replace_new_secondary` is simulated. */
 async function replaceDisks(operation: Operation): Promise<null> {
-  const { op, ganeti, config, now } = operation;
+  const { op, ganeti } = operation;
   const entry = getInstanceEntry(operation);
   const { name, primary_node: primary, secondary_node: old } = entry;
   if (entry.disk_template !== 'drbd' || old === undefined) {
@@ -176,10 +176,20 @@ async function replaceDisks(operation: Operation): Promise<null> {
     takeDown(ganeti, ganetiHost, name);
     settleMirrors(ganeti);
   });
-  await operation.save(withInstance(config(), { ...entry, secondary_node: fresh }, now()));
-  setMirror(ganeti, name, [primary, fresh]);
+  await switchSecondary(operation, entry, fresh);
   await finishReplacement(operation, entry, { old, fresh, isEarlyRelease });
   return null;
+}
+
+/** The primary node is disconnected while the configuration changes, and stays so if the job dies then. */
+async function switchSecondary(operation: Operation, entry: InstanceEntry, fresh: string): Promise<void> {
+  const { ganeti, config, now } = operation;
+  const device = ganeti.findHost(entry.primary_node)?.drbd.get(entry.name) ?? {};
+
+  Object.assign(device, { isStandAlone: true });
+  await operation.save(withInstance(config(), { ...entry, secondary_node: fresh }, now()));
+  Object.assign(device, { isStandAlone: false });
+  setMirror(ganeti, entry.name, [entry.primary_node, fresh]);
 }
 
 /** A change of the secondary node. */
