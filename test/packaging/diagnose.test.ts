@@ -57,9 +57,16 @@ describe('the diagnose script disks', () => {
   it('reports evacuate for a SAS disk that expects its failure, but not for a hot one', () => {
     const failing =
       'SMART Health Status: HARDWARE IMPENDING FAILURE GENERAL HARD DRIVE FAILURE [asc=5d, ascq=10]';
-    const hot = 'SMART Health Status: WARNING - SPECIFIED TEMPERATURE EXCEEDED [asc=b, ascq=1]';
     assert.equal(reportFor('sda', 8, failing).status, 'evacuate');
-    assert.deepEqual(reportFor('sda', 8, hot), { status: 'Ok', details: 'sda warns', code: 0 });
+
+    // smartctl 7.3 writes the first form, and 7.4 the second.
+    for (const words of [
+      'WARNING - SPECIFIED TEMPERATURE EXCEEDED',
+      'Warning - specified temperature exceeded',
+    ]) {
+      const hot = `SMART Health Status: ${words} [asc=b, ascq=1]`;
+      assert.deepEqual(reportFor('sda', 8, hot), { status: 'Ok', details: 'sda warns', code: 0 });
+    }
   });
 
   it('reports evacuate for an NVMe disk that has no spare cells, is read-only or is unreliable', () => {
