@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { isRunByRoot } from '../env/process-identity.ts';
 
 /** The fencer's name for sbd's watchdog, which a fencing level can list like a device. */
@@ -27,7 +28,7 @@ export const SBD_REPORT_SCHEMA = v.object({
   timeoutSeconds: v.number(),
   /** The file of the watchdog device. */
   path: v.string(),
-  /** The watchdog, if the kernel knows it. `isActive` says whether a program has started it. */
+  /** The watchdog, if the kernel knows it. `isActive` says whether a program is known to have started it. */
   device: v.optional(v.object({ identity: v.string(), isActive: v.boolean() })),
 });
 
@@ -48,11 +49,6 @@ export function collectSbdReport(env: Env): SbdReport {
     [...settings.matchAll(new RegExp(`^\\s*${name}=["']?([^"'\\s]*)`, 'gm'))].at(-1)?.[1] || undefined;
 
   const path = settingOf('SBD_WATCHDOG_DEV') ?? DEFAULTS.device;
-  // /dev/watchdog is another name of the first device.
-  const [, number] = /(?:^|\/)watchdog(\d*)$/.exec(files.readLink(path) ?? path) ?? [];
-  const folder = `/sys/class/watchdog/watchdog${number || 0}`;
-  const isWatchdog =
-    number !== undefined && files.stat(path).kind === 'other' && files.stat(folder).kind === 'directory';
 
   return {
     isInstalled: files.stat('/usr/sbin/sbd').kind === 'file',
@@ -62,10 +58,26 @@ export function collectSbdReport(env: Env): SbdReport {
     hasNodeName: settingOf('SBD_OPTS') === '-n',
     timeoutSeconds: Number(settingOf('SBD_WATCHDOG_TIMEOUT')) || DEFAULTS.timeoutSeconds,
     path,
-    device: isWatchdog
-      ? { identity: textOf(`${folder}/identity`), isActive: textOf(`${folder}/state`) === 'active' }
-      : undefined,
+    device: findWatchdog(env, path),
   };
+}
+
+/** Returns the watchdog behind a device file, or undefined if the kernel knows none there. */
+function findWatchdog(env: Env, path: string): SbdReport['device'] {
+  const { files } = env;
+  const [, number] = /(?:^|\/)watchdog(\d*)$/.exec(files.readLink(path) ?? path) ?? [];
+  if (number === undefined || files.stat(path).kind !== 'other') return undefined;
+
+  // /dev/watchdog is another name of the first device.
+  const folder = `/sys/class/watchdog/watchdog${number || 0}`;
+  if (files.stat(folder).kind === 'directory') {
+    const textOf = (name: string): string => readFileOrEmpty(env, `${folder}/${name}`).trim();
+    return { identity: textOf('identity'), isActive: textOf('state') === 'active' };
+  }
+
+  // `ipmi_watchdog` bypasses the kernel's watchdog core, and tells neither its name nor its state.
+  const isOutsideCore = number === '' && files.stat('/sys/class/misc/watchdog').kind === 'directory';
+  return isOutsideCore ? { identity: 'a driver such as ipmi_watchdog', isActive: false } : undefined;
 }
 
 /**
