@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { readFileOrEmpty } from '../env/process.ts';
-import { type GanetiConfig, readConfig, type StoredDisk } from './config.ts';
+import { fillHypervisorParameters, type GanetiConfig, readConfig, type StoredDisk } from './config.ts';
 import type { InstancePlacementConfig } from './guest-config.ts';
 import { sendHookRequest } from './hooks.ts';
 import { hasThirdPartyInstanceHooks } from './job-preconditions.ts';
@@ -70,8 +70,9 @@ function listNeeds({
   const ofInstances = new Map<string, readonly string[]>();
   const preallocating = new Set<string>();
 
-  for (const { name, hypervisor, hvparams, nics = [], disks: uuids } of instances()) {
-    const parameters = { ...cluster.hvparams[hypervisor], ...hvparams };
+  for (const instance of instances()) {
+    const { name, nics = [], disks: uuids } = instance;
+    const parameters = fillHypervisorParameters(cluster, instance);
     if (isPath(parameters.mem_path)) preallocating.add(name);
 
     const networkDevices = nics

@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import * as v from 'valibot';
-import { checkRequirementsOnNode, readFreeHugeMemory } from '../../../src/ganeti/node-requirements.ts';
+import {
+  checkRequirementsOnNode,
+  readFreeHugeMemory,
+  readNodeRequirements,
+} from '../../../src/ganeti/node-requirements.ts';
 import type { ClusterOnWorld } from '../../luxi-cluster/on-world.ts';
 import type { World } from '../../programs/world.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
@@ -70,4 +74,50 @@ it('a node reports the free huge pages of the file system in which a mem_path li
     paths.map((path) => readFreeHugeMemory({ files }, [path])),
     [20, 3_072, undefined],
   );
+});
+
+it('the hypervisor parameters of an OS override those of the cluster, and an instance overrides both', () => {
+  const instance = (name: string, os: string, hvparams = {}) => ({
+    name,
+    os,
+    hvparams,
+    hypervisor: 'kvm',
+    primary_node: 'n',
+  });
+  const cluster = {
+    master_node: 'n',
+    master_netdev: 'eth0',
+    enabled_hypervisors: ['kvm'],
+    hvparams: { kvm: { kernel_path: '/boot/kernel' } },
+    os_hvp: { 'image+default': { kvm: { kernel_path: '', mem_path: '/dev/hugepages' } } },
+  };
+  const instances = {
+    a: instance('plain', 'image'),
+    b: instance('huge', 'image+default'),
+    c: instance('own', 'image+default', { mem_path: '/mnt/huge' }),
+  };
+  const files = makeDisk(() => 0);
+  files.put(
+    '/var/lib/ganeti/config.data',
+    JSON.stringify({
+      serial_no: 1,
+      cluster,
+      nodes: {
+        n: {
+          name: 'h1',
+          primary_ip: '192.0.2.11',
+          secondary_ip: '192.0.2.11',
+          offline: false,
+          vm_capable: true,
+        },
+      },
+      instances,
+    }),
+  );
+
+  assert.deepEqual(Object.fromEntries(readNodeRequirements({ files }).value?.ofInstances ?? []), {
+    plain: ['/boot/kernel'],
+    huge: ['/dev/hugepages'],
+    own: ['/mnt/huge'],
+  });
 });
