@@ -1,0 +1,59 @@
+// Whether a job that stays queued means that the queue has stalled.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { queryQueueProgress } from '../../../src/ganeti/job-queue.ts';
+import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
+
+const REPLACE = 'OP_INSTANCE_REPLACE_DISKS';
+
+/** The example of gnt-filter(8), which lets one disk replacement run at a time. */
+const FILTER = {
+  uuid: 'f',
+  priority: 0,
+  watermark: 0,
+  action: ['RATE_LIMIT', 1],
+  reason_trail: [],
+  predicates: [['opcode', ['=', 'OP_ID', REPLACE]]],
+};
+
+const CLUSTER = {
+  tags: [],
+  default_iallocator: '',
+  enabled_hypervisors: [],
+  hvparams: {},
+  max_running_jobs: 20,
+  candidate_pool_size: 10,
+  master_netdev: 'eth0',
+  master_netmask: 32,
+  primary_ip_version: 4,
+  use_external_mip_script: false,
+};
+
+/** Judges a queue in which one job for each opcode has been queued for two minutes. */
+async function judge(opcodes: readonly string[], filters: readonly object[]) {
+  const jobs = opcodes.map((opcode, id) => ({
+    id,
+    status: 'queued',
+    ops: [{ OP_ID: opcode }],
+    received_ts: [0, 0],
+  }));
+  const call: LuxiCall = async (method, [table, fields]) => {
+    if (method !== 'Query') return CLUSTER;
+
+    const rows = table === 'job' ? jobs : filters;
+    return {
+      data: rows.map((row) => (fields as string[]).map((field) => [0, Reflect.get(row, field) ?? null])),
+    };
+  };
+  return (await queryQueueProgress(call, 120_000)).kind;
+}
+
+it('a job that stays queued without a reason shows a stalled queue', async () => {
+  assert.equal(await judge([REPLACE], []), 'stalled');
+});
+
+it('a job that a filter limits is no alarm, and hides no other job', async () => {
+  assert.equal(await judge([REPLACE], [FILTER]), 'waiting');
+  assert.equal(await judge([REPLACE, 'OP_INSTANCE_STARTUP'], [FILTER]), 'stalled');
+});
