@@ -89,18 +89,23 @@ const NAME_PARAMETER = /^(name|instance_name|node_names?|nodes|pnode|remote_node
  * Throws InvalidNameInOpcodeError if a node, instance or group name in the parameters is malformed.
  *
  * An empty name would make OP_OOB_COMMAND act on every node. A node name with spaces could be several names. An
- * instance may have any name that Ganeti can run, because Ganeti looks for an exact match first.
+ * instance may have any name that Ganeti can run, because Ganeti looks for an exact match first. A node
+ * group may have any name at all.
  */
 function checkNames(opId: string, parameters: OpcodeParameters): void {
   for (const [key, value] of Object.entries(parameters)) {
     if (!NAME_PARAMETER.test(key)) continue;
 
-    const isOfInstance = key === 'instance_name' || parameters.kind === 'instance';
+    const kind = key === 'instance_name' ? 'instance' : parameters.kind;
     for (const name of [value].flat().map(String)) {
-      const isValid = isOfInstance ? canGanetiRunName(name) : /^\w[\w.-]*$/.test(name);
-      if (!isValid) throw new InvalidNameInOpcodeError(opId, name);
+      if (!isValidName(name, kind)) throw new InvalidNameInOpcodeError(opId, name);
     }
   }
+}
+
+function isValidName(name: string, kind: unknown): boolean {
+  if (kind === 'nodegroup') return name !== '';
+  return kind === 'instance' ? canGanetiRunName(name) : /^\w[\w.-]*$/.test(name);
 }
 
 /**

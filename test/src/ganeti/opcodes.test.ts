@@ -58,6 +58,11 @@ it('tags and flags are changed on exactly one node', () => {
   assert.throws(() => setNodeFlags('h3 h4', { offline: false }, WHY), InvalidNameInOpcodeError);
 });
 
+it('a node group may have any name, but not none', () => {
+  assert.equal(removeTags({ kind: 'nodegroup', name: 'dc1/rack 2' }, ['a'], WHY).name, 'dc1/rack 2');
+  assert.throws(() => removeTags({ kind: 'nodegroup', name: '' }, ['a'], WHY), InvalidNameInOpcodeError);
+});
+
 const HAIL = { kind: 'allocated', by: 'hail' } as const;
 const SECONDARY = { kind: 'secondary' } as const;
 
