@@ -11,6 +11,7 @@ for (const [title, agent, typed, wanted] of [
   ['telnet remains a choice', 'fence_wti', { ssh: '0' }, {}],
   ['telnet can also be chosen by the old name', 'fence_wti', { secure: 'false' }, {}],
   ['"ssl_insecure: no" does not end the verification', 'fence_redfish', { ssl_insecure: 'no' }, {}],
+  ['an iDRAC is reached with encryption', 'fence_idrac', {}, { lanplus: '1' }],
   ['IPMI 1.5 remains a choice', 'fence_ipmilan', { lanplus: '0' }, { lanplus: '0' }],
 ] as const) {
   it(title, () => {
