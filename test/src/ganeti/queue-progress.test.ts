@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { queryQueueProgress } from '../../../src/ganeti/job-queue.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
+import { CLUSTER_INFO, tableOf } from './scripted-luxid.ts';
 
 const REPLACE = 'OP_INSTANCE_REPLACE_DISKS';
 
@@ -17,19 +18,6 @@ const FILTER = {
   predicates: [['opcode', ['=', 'OP_ID', REPLACE]]],
 };
 
-const CLUSTER = {
-  tags: [],
-  default_iallocator: '',
-  enabled_hypervisors: [],
-  hvparams: {},
-  max_running_jobs: 20,
-  candidate_pool_size: 10,
-  master_netdev: 'eth0',
-  master_netmask: 32,
-  primary_ip_version: 4,
-  use_external_mip_script: false,
-};
-
 /** Judges a queue in which one job for each opcode has been queued for two minutes. */
 async function judge(opcodes: readonly string[], filters: readonly object[]) {
   const jobs = opcodes.map((opcode, id) => ({
@@ -39,12 +27,12 @@ async function judge(opcodes: readonly string[], filters: readonly object[]) {
     received_ts: [0, 0],
   }));
   const call: LuxiCall = async (method, [table, fields]) => {
-    if (method !== 'Query') return CLUSTER;
+    if (method !== 'Query') return CLUSTER_INFO;
 
     const rows = table === 'job' ? jobs : filters;
-    return {
-      data: rows.map((row) => (fields as string[]).map((field) => [0, Reflect.get(row, field) ?? null])),
-    };
+    return tableOf(
+      ...rows.map((row) => (fields as string[]).map((field) => Reflect.get(row, field) ?? null)),
+    );
   };
   return (await queryQueueProgress(call, 120_000)).kind;
 }

@@ -6,25 +6,13 @@ import type { GanetiNode } from '../../../src/ganeti/queries.ts';
 import { submitSetOnlineJob } from '../../../src/nodes/members.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
+import { CLUSTER_INFO } from '../ganeti/scripted-luxid.ts';
 import { permissionContextWith } from '../permissions/contexts.ts';
 
 const PRESENT = [true, [true, { size: 5 }]];
 const MISSING = [true, [false, {}]];
 const FAILS = [false, 'an error'];
 const hookSays = (answer: object) => [true, [['maintd-guests-post.d/ganeti-ha', 2, JSON.stringify(answer)]]];
-
-const CLUSTER_INFO = {
-  tags: [],
-  default_iallocator: '',
-  enabled_hypervisors: [],
-  hvparams: {},
-  max_running_jobs: 20,
-  candidate_pool_size: 10,
-  master_netdev: 'eth0',
-  master_netmask: 32,
-  primary_ip_version: 4,
-  use_external_mip_script: false,
-};
 
 const NODE = { name: 'h1', tags: [], masterCapable: true } as unknown as GanetiNode;
 
