@@ -100,7 +100,22 @@ export async function findBlockingFilter(
   job: FilteredJob,
   inDoubt: 'blocks' | 'ignored' = 'ignored',
 ): Promise<JobFilter | undefined> {
-  const filters = await queryRows(call, 'filter', FILTER);
+  return matchJobFilters(await queryJobFilters(call), job, inDoubt);
+}
+
+type StoredJobFilters = readonly v.InferOutput<typeof FILTER>[];
+
+/** Returns the filters of the job queue. Throws LuxiError. */
+export function queryJobFilters(call: LuxiCall): Promise<StoredJobFilters> {
+  return queryRows(call, 'filter', FILTER);
+}
+
+/** Like `findBlockingFilter`, for filters that were already fetched. */
+export function matchJobFilters(
+  filters: StoredJobFilters,
+  job: FilteredJob,
+  inDoubt: 'blocks' | 'ignored',
+): JobFilter | undefined {
   const sortedFilters = filters.toSorted(
     (first, second) => first.priority - second.priority || first.watermark - second.watermark,
   );
