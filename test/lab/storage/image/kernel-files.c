@@ -16,7 +16,8 @@
 #include <unistd.h>
 
 // Ganeti reads the start of a meta device. If it cannot, it silently leaves DRBD without a disk.
-static const char *const PREFIXES[] = {"/proc/drbd", "/sys/module/drbd/", "/sys/block/drbd", "/dev/xenvg/"};
+static const char *const PREFIXES[] = {"/proc/drbd", "/sys/module/drbd/", "/sys/block/drbd", "/dev/xenvg/",
+                                       "/sys/bus/rbd/"};
 
 static int is_remote(const char *path) {
   for (size_t i = 0; i < sizeof PREFIXES / sizeof *PREFIXES; i++)
