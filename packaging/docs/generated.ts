@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { formatMetadataXml } from '../../src/ocf/metadata.ts';
 import { DASHBOARD_FILE, dashboardJson } from './dashboard.ts';
+import { BENCHMARKS_PAGE, drawFailoverChart, FAILOVER_CHART_FILE } from './failover-chart.ts';
 import { reasonPages } from './reason-pages.ts';
 import { agentsPage } from './reference/agents.ts';
 import { checksPage } from './reference/checks.ts';
@@ -47,7 +48,7 @@ export interface GeneratedFile {
 }
 
 /**
- * Returns the files that `npm run generate` writes: the agents' metadata, the reference and the dashboard.
+ * Returns the files that `npm run generate` writes: the agents' metadata, the reference, the dashboard and a chart.
  * The XML files are for readers and for validation. An agent does not read them, because a package upgrade may replace
  * files while the agent runs.
  */
@@ -64,6 +65,7 @@ export function generatedFiles(): GeneratedFile[] {
       text: render().replace('\n', `\n\n${MARK}\n`),
     })),
     { path: DASHBOARD_FILE, text: dashboardJson() },
+    { path: FAILOVER_CHART_FILE, text: drawFailoverChart(current(BENCHMARKS_PAGE) ?? '') },
   ];
 }
 

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { drawFailoverChart, FAILOVER_CHART_FILE } from '../../packaging/docs/failover-chart.ts';
 import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
 import { countAllowedOfflineNodes } from '../../src/nodes/rules/offline-limit.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/offline-node.ts';
@@ -64,6 +65,20 @@ describe('the page of benchmarks', () => {
       );
       assert.deepEqual(agreements, [true, true], rows);
     }
+  });
+
+  it('has a chart that is drawn from its current tables', () => {
+    assert.equal(readText(FAILOVER_CHART_FILE), drawFailoverChart(page), 'Run: npm run generate');
+  });
+
+  it('has a chart that follows a new measurement, and refuses a missing or impossible one', () => {
+    const drawWith = (row: string): string =>
+      drawFailoverChart(page.replace(/^\| power cut -> guest on shared storage answers .*$/m, row));
+    const title = '| power cut -> guest on shared storage answers';
+
+    assert.match(drawWith(`${title} | 98.7 (90.0 to 99.0) | 99.0 |`), /A plain node dies: 98\.7 seconds/);
+    assert.throws(() => drawWith(`${title} | 0.1 | 0.1 |`), /ends before the previous one/);
+    assert.throws(() => drawWith(''), /has no figure in the row/);
   });
 
   it('has a row for 40 instances, and no empty cell', () => {
