@@ -26,7 +26,10 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
     ['[Simulated faults](agents.md#simulated-faults).', paths.SIMULATED_FAULTS_DIR],
     ['Keeps unattended-upgrades from upgrading the cluster services.', '/etc/apt/apt.conf.d/52ganeti-ha'],
     ['Keeps needrestart from restarting the cluster services.', '/etc/needrestart/conf.d/ganeti-ha.conf'],
-    ['Drop-ins that exist only while a node is [shunned](../how-to/shunning.md).', ...SHUNNING_DROP_IN_FILES],
+    [
+      'Drop-ins that exist only while a node is [shunned](../how-to/agents.md#shun-a-failed-node).',
+      ...SHUNNING_DROP_IN_FILES,
+    ],
     ['Sends notifications while there is no master or no quorum.', '/etc/cron.d/ganeti-ha-notify'],
     ['Rotates the logs.', '/etc/logrotate.d/ganeti-ha'],
     ['Links to the [hooks](ganeti-interfaces.md#hooks).', paths.HOOKS_DIR],

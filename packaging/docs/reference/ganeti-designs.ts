@@ -37,7 +37,7 @@ const LINUX_HA: readonly DesignRow[] = [
   ],
   [
     'Future work: a stateful master agent, draining, hooks, fencing through OOB, and shunning.',
-    'These are the [promotable agent](../how-to/pcs-crmsh.md), [maintenance](../how-to/maintenance.md), the [hooks](#hooks), [`fence_ganeti`](agents.md#fence_ganeti) and [shunning](../how-to/shunning.md). Shunning does not count as fencing.',
+    'These are the [promotable agent](../how-to/pcs-crmsh.md), [maintenance](../how-to/maintenance.md), the [hooks](#hooks), [`fence_ganeti`](agents.md#fence_ganeti) and [shunning](../how-to/agents.md#shun-a-failed-node). Shunning does not count as fencing.',
     'A shunned node can still write to shared storage.',
   ],
 ];
