@@ -59,6 +59,14 @@ describe('the documentation', () => {
     );
   });
 
+  it('has a home page whose buttons lead to pages that exist, which the build of the site does not check', () => {
+    const links = readText('packaging/docs/site/home.md').match(/(?<=^ +link: ).*/gm) ?? assert.fail();
+    assert.deepEqual(
+      links.filter((link) => !PAGES.includes(`docs${link}.md`)),
+      [],
+    );
+  });
+
   it('keeps each page but the index in one of five folders', () => {
     const inFolder = /^docs\/(tutorials|how-to|explanation|internals|reference(\/reasons)?)\/[^/]+$/;
     assert.deepEqual(

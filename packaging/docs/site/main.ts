@@ -33,7 +33,8 @@ function copySources(): void {
     rmSync(join(TOOL, name), { recursive: true, force: true });
     cpSync(source, join(TOOL, name), { recursive: true });
   }
-  renameSync(join(TOOL, 'pages/README.md'), join(TOOL, 'pages/index.md'));
+  renameSync(join(TOOL, 'pages/README.md'), join(TOOL, 'pages/contents.md'));
+  cpSync(join(import.meta.dirname, 'home.md'), join(TOOL, 'pages/index.md'));
 }
 
 const action = process.argv.slice(2).join(' ');

@@ -18,7 +18,7 @@ const SECTIONS = {
 
 /** Lists the pages with the order and the names that the index gives them. A page's last link counts. */
 function sidebar() {
-  const links = [...readFileSync('pages/index.md', 'utf8').matchAll(/\[([^\]]+)\]\(([^)#]+\.md)\)/g)]
+  const links = [...readFileSync('pages/contents.md', 'utf8').matchAll(/\[([^\]]+)\]\(([^)#]+\.md)\)/g)]
     .map(([, text, path]) => ({ text: text.replace(/^./, (first) => first.toUpperCase()), link: `/${path}` }))
     .filter((item, _index, all) => item === all.findLast(({ link }) => link === item.link));
   return Object.entries(SECTIONS).map(([folder, text]) => ({
@@ -36,7 +36,7 @@ function rewriteLinks(tokens, page) {
     const [file] = target.split('#');
     if (!existsSync(join(PROJECT, file))) throw new Error(`docs/${page} has a dead link: ${href}`);
     if (file.startsWith('docs/')) {
-      token.attrSet('href', href.replace('README.md', 'index.md'));
+      token.attrSet('href', href.replace('README.md', 'contents.md'));
     } else if (SITE_SOURCE_URL) {
       token.attrSet('href', `${SITE_SOURCE_URL}/${target}`);
     } else {
@@ -59,6 +59,8 @@ export default {
     ['link', { rel: 'icon', href: 'data:,' }],
     // On a phone, a wide table scrolls instead of showing one word per line.
     ['style', {}, '@media (max-width: 640px) { .vp-doc td { min-width: 11em } }'],
+    // Beside the sidebar, a long command wraps instead of hiding its last options.
+    ['style', {}, '@media (min-width: 960px) { .vp-doc div.language-sh code { white-space: pre-wrap } }'],
   ],
   // Addresses of the lab are not pages of the site. Any other dead link fails the build.
   ignoreDeadLinks: 'localhostLinks',
@@ -85,6 +87,7 @@ export default {
       { text: 'Get started', link: '/tutorials/getting-started' },
       { text: 'Recover', link: '/how-to/recover' },
       { text: 'Reason codes', link: '/reference/reason-codes' },
+      { text: 'All pages', link: '/contents' },
     ],
     sidebar: sidebar(),
     outline: [2, 3],
