@@ -18,6 +18,7 @@ import { MAINTD_LOG_FILE, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { createRealEnv, createRealFiles, openForAppend, resolveTestRoot } from '../src/env/real.ts';
 import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
 import type { StatusCache } from '../src/health/observe.ts';
+import { hideCaDirectoryFromJobs } from '../src/master/ca-directory.ts';
 import type { MaintdStatusApiData } from '../src/monitoring/daemon-view.ts';
 import { listAllowedClients } from '../src/monitoring/http-clients.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
@@ -54,6 +55,7 @@ async function runInForeground(options: MaintdOptions): Promise<number> {
   setFlagsFromString(LOW_MEMORY_V8_FLAGS);
   const env = createRealEnv(process.env, createLog(options));
   const port = options.port ?? (await lookUpPort(env));
+  await hideCaDirectoryFromJobs(env);
 
   const { runMaintenanceDaemon } = await import('../src/daemon/daemon.ts');
   const { createStatusCache } = await import('../src/health/observe.ts');

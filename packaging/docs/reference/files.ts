@@ -46,6 +46,10 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       '/etc/default/ganeti',
     ],
     [
+      'The maintenance daemon adds the ACL entry `user:gnt-masterd:--x` when it starts on a node. Ganeti can still open each certificate, but no longer loads all of them for each call to a node, which took most of the CPU time of a job. When you remove the package, the entry becomes `r-x`.',
+      paths.CA_DIRECTORY,
+    ],
+    [
       'Setup writes the configuration and the key of a Corosync cluster that it has created. The configuration changes when you add or remove a node.',
       '/etc/corosync/corosync.conf',
       '/etc/corosync/authkey',
