@@ -17,7 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         # test/runner/drill-parts.test.ts fails if this list is incomplete.
-        part: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]
+        part: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14]
     uses: ./.github/workflows/lab.yml
     with:
       name: drills-${{ inputs.debian }}-${{ matrix.part }}

@@ -43,7 +43,7 @@ const COPIES = [
   ['agents/fencing/fence_ganeti_wait', 'usr/sbin'],
   ['agents/hooks/*.d', SHIPPED_HOOKS_DIR],
   ['agents/notify', SHARE],
-  ['agents/storage-probe', SHARE],
+  ['agents/{ceph_connection.py,ceph-shortcut,storage-probe}', SHARE],
   ['packaging/monitoring', SHARE],
 ] as const;
 

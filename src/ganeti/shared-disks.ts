@@ -39,6 +39,28 @@ export function listSharedDisks(config: GanetiConfig): SharedDisks {
   return { byInstance, poolsByNode };
 }
 
+/** A disk with the template `rbd`, and the primary node of its instance. */
+export interface RbdDisk {
+  readonly pool: string;
+  readonly image: string;
+  readonly node: string;
+}
+
+export function listRbdDisks(config: GanetiConfig): readonly RbdDisk[] {
+  return config.instances().flatMap((instance) => {
+    const { name: node = '', group = '' } = config.nodes.get(instance.primary_node) ?? {};
+
+    return instance.disks
+      .flatMap((uuid) => config.disks().get(uuid) ?? [])
+      .filter((disk) => disk.dev_type === 'rbd')
+      .map((disk) => ({
+        pool: findCephPool(config, disk, group),
+        image: String(disk.logical_id?.[1]),
+        node,
+      }));
+  });
+}
+
 /** Whether a lock on a disk can outlive its node. Only QEMU locks files, and its lock on a device is local. */
 function mayKeepLock({ kind }: SharedDisk, { hypervisor }: StoredInstance): boolean {
   const isFile = kind === 'file' || kind === 'gluster';

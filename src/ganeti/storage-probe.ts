@@ -30,6 +30,8 @@ export const CEPH_POOL_REPORT_SCHEMA = v.object({
   errors: v.array(
     v.object({ step: v.picklist(['connect', 'blocklist', 'pool']), code: v.string(), message: v.string() }),
   ),
+  /** Whether the key may mark OSDs down, which only makes a takeover faster. It is tested if there are no errors. */
+  mayMarkOsdsDown: v.optional(v.boolean()),
 });
 
 export type CephPoolReport = v.InferOutput<typeof CEPH_POOL_REPORT_SCHEMA>;
@@ -149,8 +151,8 @@ async function runProbe<Answer>(
   };
 }
 
-/** Returns why a run of the probe has no usable output. */
-function describeCrash(outcome: CommandOutcome): string {
+/** Returns why a run of one of our Python programs has no usable output. */
+export function describeCrash(outcome: CommandOutcome): string {
   if (outcome.kind === 'not-started') return `python3 did not start: ${outcome.message}`;
   if (outcome.kind !== 'exited') return describeCommandFailure(outcome);
   if (outcome.code === 0) return 'its output is invalid';

@@ -50,6 +50,8 @@ const FAILED_NODE = v.object({
   heldFor: v.optional(HOLD_REASON),
   withheld: v.optional(WITHHELD),
   offlineMs: MAYBE_TIME,
+  /** When Ceph was told that the node is off. */
+  cephMs: v.optional(TIME),
   /** When the node became a member again, or was removed from Ganeti. */
   returnedMs: MAYBE_TIME,
 });

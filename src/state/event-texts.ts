@@ -48,6 +48,7 @@ const EVENT_TEXTS: {
   'powercycle-proven': ({ because }) => `counts as fenced: ${because}`,
   'traffic-blocked': () => 'traffic blocked, so that Ganeti does not wait for answers',
   'connections-closed': ({ result }) => `connections: ${result}`,
+  'ceph-told': ({ result }) => `Ceph is told that it is off: ${result}`,
   'master-taken': ({ from, to, text }) => `master role from ${from} to ${to}: ${text}`,
   'master-stepped-down': ({ text }) => `this node gives up the master role: ${text}`,
   'master-handed-over': ({ text }) => text,
@@ -118,7 +119,8 @@ function listNodes(entry: LogEvent): readonly string[] {
 export function describeRedactedEntry(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return addSubject(entry, entry.event);
 
-  const redacted = { ...entry, text: findNeutralText(entry), because: '', result: 'closed', by: 'request' };
+  const text = findNeutralText(entry);
+  const redacted = { ...entry, text, result: text, because: '', by: 'request' };
   if ('broken' in redacted) redacted.broken = 'it breaks a placement rule';
 
   return describeLogEntry(redacted).replace(/:? $/, '');
@@ -133,6 +135,8 @@ function findNeutralText(entry: LogEvent): string {
       return `the master role moves to ${entry.to}`;
     case 'instance':
       return entry.did.replaceAll('-', ' ');
+    case 'connections-closed':
+      return 'closed';
     case 'crashed':
       return `crashed on ${entry.node}`;
     default:

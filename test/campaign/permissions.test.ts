@@ -26,6 +26,7 @@ const MASTER_DIES = 'master/with-stonith-action-reboot-a-failed-master-is-fenced
 const MAINTENANCE = 'maintenance/an-instance-that-a-second-maintenance-has-stopped-starts-again';
 const READMIT = 'nodes/with-stonith-action-reboot-a-failed-node-is-fenced-once-and-rejoins';
 const DRAIN = 'incidents/a-node-that-reports-a-fault-is-emptied-and-marked-offline';
+const CEPH = 'ceph/ceph-is-told-of-a-fenced-node';
 const TWO_COPIES = 'drbd/a-person-chooses-between-two-copies-with-writes-of-their-own';
 
 /** For each row and purpose, a scenario in which the action happens. No condition forbids the rows that are left out. */
@@ -106,6 +107,8 @@ const SCENARIOS: Readonly<
   'mark-given-up': { automatic: 'drbd/a-consent-is-final-although-the-other-node-returns-first' },
   'remove-volume': { person: 'maintenance/readmit-brings-back-what-a-failure-took-and-removes-old-volumes' },
   'react-to-fault': { automatic: 'incidents/repair-commands-run-on-one-node-at-a-time' },
+  'mark-osds-down': { automatic: CEPH },
+  'blocklist-clients': { automatic: CEPH },
   'block-dead-node': { automatic: MASTER_DIES },
   'block-hung-noded': { automatic: 'repair/status-names-the-firewall-that-refuses-calls-to-a-hung-noded' },
   'fence-lost': { automatic: 'cluster/a-node-that-still-answers-gets-a-limited-time-to-return' },

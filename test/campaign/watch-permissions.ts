@@ -63,6 +63,8 @@ const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {
   'mark-given-up': /^noded .*mark-outdated/,
   'remove-volume': /^noded \/blockdev_remove/,
   'react-to-fault': /^noded .*run-command/,
+  'mark-osds-down': /^run \S*ceph-shortcut mark-down/,
+  'blocklist-clients': /^run \S*ceph-shortcut blocklist/,
   'block-dead-node': /^run (nft -f - .*table inet ganeti_ha |ss --kill .* 1811$)/s,
   'block-hung-noded': /^run nft -f - .*ganeti_ha_hung/s,
   shun: /^run nft -f - .*shun/s,

@@ -67,7 +67,7 @@ describe('outside src/permissions and the changes folders', () => {
       // It only keeps Ganeti from reading files that it does not need.
       'master/ca-directory',
       // They act for Pacemaker's fencer, or for the master, which has asked the table.
-      'fencing/oob-program incidents/node-hook shunning/lists',
+      'fencing/oob-program ganeti/ceph incidents/node-hook shunning/lists',
       // It asks the table before each step.
       'setup/apply',
     );
@@ -95,8 +95,12 @@ describe('outside src/permissions and the changes folders', () => {
       `check/ask-nodes check/fence-trials cluster/delay-fencing cluster/peers ganeti/node-requirements ganeti/probes
       health/ask-nodes incidents/ask-nodes instances/ask-nodes maintenance/ceph repair/hung-nodes report/fencing-reason`,
       // They exchange our own records.
-      'report/logbook shunning/lists',
+      'ceph/survey-task report/logbook shunning/lists',
     );
+  });
+
+  it('only the client of agents/ceph-shortcut chooses its action', () => {
+    assertUsers(/\brunCephShortcut\b/, 'ganeti/ceph');
   });
 
   it('luxid gets only queries', () => {

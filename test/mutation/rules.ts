@@ -11,10 +11,11 @@ export const SAFETY_RULES = [
   'src/maintenance/rules/recover.ts',
   'src/check/rules/faulty-fence-devices.ts',
   'src/drbd/rules/*.ts',
+  'src/ceph/rules/owners.ts',
 ];
 
 export const TESTS = [
-  'test/src/{cluster,permissions,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts',
+  'test/src/{cluster,permissions,master,nodes,instances,repair,maintenance,drbd,ceph}/rules/*.test.ts',
   'test/src/check/rules/faulty-fence-devices.test.ts',
 ];
 

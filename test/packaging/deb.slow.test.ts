@@ -111,6 +111,8 @@ describe('the Debian package', () => {
       ...hooks.map(
         (hook) => `.${SHIPPED}/${hook}${SHARING.has(hook) ? ` -> ../../${SHARING.get(hook)}` : ''}`,
       ),
+      './usr/share/ganeti-ha/ceph-shortcut',
+      './usr/share/ganeti-ha/ceph_connection.py',
       './usr/share/ganeti-ha/instance-hook',
       './usr/share/ganeti-ha/ipmitool',
       './usr/share/ganeti-ha/monitoring/ganeti-ha-dashboard.json',

@@ -163,6 +163,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       paths.STORAGE_PROBE_LOCKS_DIR,
       paths.FENCE_QUERY_LOCKS_DIR,
     ],
+    ['The OSDs and the Ceph clients of each node, on each master candidate.', paths.CEPH_OWNERS_FILE],
     ["What has been read of Ganeti's finished jobs.", paths.FINISHED_JOBS_FILE],
     ['The last published promotion score.', paths.PROMOTION_SCORE_FILE],
     [

@@ -180,9 +180,8 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
   if (all.length > 0) {
     const starting = formatCount(all.length - down.length, 'instance');
     const proviso = areRepairsLeftToHarep(repairs.value.clusterTags) ? ' if harep runs' : '';
-    return ok(
-      `${starting} would start on another node${proviso}${accepted}${describeUnexaminedLocks(facts, all)}`,
-    );
+    const notes = describeUnexaminedLocks(facts, all) + describeForbiddenCephShortcut(facts);
+    return ok(`${starting} would start on another node${proviso}${accepted}${notes}`);
   }
 
   const isUntagged = lacksFailoverPolicy(
@@ -208,6 +207,16 @@ function describeUnexaminedLocks(
   if (names.length === 0) return '';
 
   return `; only a power cut can test the locks of ${formatTruncatedList([...new Set(names)])}`;
+}
+
+/** Returns a note on the master candidates whose Ceph key may not mark OSDs down, or an empty text. */
+function describeForbiddenCephShortcut({ master, snapshot }: CheckFactsOnMaster): string {
+  const nodes = snapshot.ssconf.masterCandidates.filter((node) =>
+    master.readiness.get(node)?.value?.pools?.some(({ mayMarkOsdsDown }) => mayMarkOsdsDown === false),
+  );
+  if (nodes.length === 0) return '';
+
+  return `; the Ceph key on ${formatTruncatedList(nodes)} may not mark OSDs down, so Ceph would wait for its own timeout if a node with OSDs failed`;
 }
 
 /**

@@ -26,6 +26,7 @@ const STEP_TEXTS = {
   fenced: 'NODE is fenced',
   master: 'NODE has the master role',
   offline: 'NODE is offline in Ganeti',
+  ceph: 'Ceph is told that NODE is off',
 } as const;
 
 type ReportStepKind = keyof typeof STEP_TEXTS;
@@ -304,7 +305,7 @@ interface TimedStep extends Pick<ReportStep, 'step' | 'node' | 'isConfirmed'> {
  * Each stage is taken to begin when the same node's previous stage ends.
  */
 function listTimes({ nodes, masters }: FailureRecord): readonly TimedStep[] {
-  const steps = nodes.flatMap(({ node, diedMs, noticedMs, fencedMs, offlineMs, isConfirmed }) => {
+  const steps = nodes.flatMap(({ node, diedMs, noticedMs, fencedMs, offlineMs, cephMs, isConfirmed }) => {
     const master = masters.find(({ from }) => from === node);
     const all: readonly (readonly [ReportStepKind, string, number | null])[] = [
       ['died', node, diedMs],
@@ -312,6 +313,7 @@ function listTimes({ nodes, masters }: FailureRecord): readonly TimedStep[] {
       ['fenced', node, fencedMs],
       ['master', master?.to ?? '', master?.atMs ?? null],
       ['offline', node, offlineMs],
+      ['ceph', node, cephMs ?? null],
     ];
 
     const done: TimedStep[] = [];

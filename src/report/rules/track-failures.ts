@@ -311,11 +311,24 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
     ...(held && { heldFor: held.heldFor }),
     ...(hasFailedFencing && { hasFailedFencing }),
     ...(isConfirmed && { isConfirmed }),
+    ...findCephTime(node, sinceMs, facts),
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
     request: toPowerCycleRequest(fencing) ?? failed.request ?? findRequest(node, sinceMs, facts),
     offlineMs: failed.offlineMs ?? findOfflineTime(node, fencedMs ?? noticedMs, facts),
     returnedMs: state === 'member' || !ssconf.nodeList.includes(node) ? nowMs : null,
   };
+}
+
+/** Returns when Ceph was told that the node is off, if the event log still shows that. */
+function findCephTime(
+  node: string,
+  sinceMs: number,
+  { entries }: FailureTrackingFacts,
+): Pick<FailedNode, 'cephMs'> {
+  const told = entries.find(
+    (entry) => entry.event === 'ceph-told' && entry.nodes.includes(node) && entry.at >= sinceMs,
+  );
+  return told === undefined ? {} : { cephMs: told.at };
 }
 
 function isRequestedBy(fencing: FenceEvent | undefined, requester: 'recover' | 'powercycle'): boolean {

@@ -2,16 +2,20 @@
 
 import assert from 'node:assert/strict';
 import { Reason } from '../../../src/problems/codes.ts';
-import type { Lab } from '../lab.ts';
-import { fullName, shortName } from '../network.ts';
+import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
-import { AS_ADMINISTRATOR, runCeph, waitForCeph } from '../storage/ceph/ceph.ts';
+import { AS_ADMINISTRATOR, runCeph } from '../storage/ceph/ceph.ts';
 import { waitUntilListed } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
-import { bothCephGuestsOn, cephDrills } from './ceph-drills.ts';
-import { bootAndReadmit } from './drill-lab.ts';
+import {
+  bothCephGuestsOn,
+  bringBack,
+  cephDrills,
+  setCapabilities,
+  waitForPrediction,
+} from './ceph-drills.ts';
 import { type GuestDrillContext, waitForStatus, waitUntilSettled } from './guest-drills.ts';
-import { killAsPredicted, readStatus, runHaCheck } from './setup-assertions.ts';
+import { killAsPredicted, readStatus } from './setup-assertions.ts';
 import { runStep } from './steps.ts';
 
 const { drill } = cephDrills();
@@ -92,56 +96,12 @@ drill(
   },
 );
 
-// `runHaCheck` asks h1, so the drills that move the master come last.
-drill(
-  'a node and then the master die on Ceph, with both kinds of access',
-  bothCephGuestsOn('third'),
-  async (scene) => {
-    const { lab, master, third } = scene;
-    await surviveDeath(scene, third);
-
-    for (const name of ['kernel', 'user'].filter((guest) => !runsOn(lab, guest).includes(master))) {
-      await runStep(lab, master, `gnt-instance migrate -f -n ${master} ${name}`);
-    }
-    await surviveDeath(scene, master);
-
-    return { fenced: [third, master], offlined: [third, master] };
-  },
-);
-
 /** Kills the host of both guests, waits until they write where check has predicted, and brings it back. */
 async function surviveDeath({ lab, client }: GuestDrillContext, victim: string): Promise<void> {
   await waitForPrediction(lab, victim, { kernel: 'protected', user: 'protected' });
   await killAsPredicted(lab, [victim]);
   await waitUntilSettled(lab, client, ['kernel', 'user'], RECOVERY_MS);
   await bringBack(lab, victim);
-}
-
-async function bringBack(lab: Lab, host: string): Promise<void> {
-  await bootAndReadmit(lab, host);
-  await waitForCeph(lab);
-}
-
-/** Waits until `gnt-ha check --fail` gives the victim's guests these protections, and returns its report. */
-async function waitForPrediction(
-  lab: Lab,
-  victim: string,
-  wanted: Readonly<Record<string, string>>,
-): ReturnType<typeof runHaCheck> {
-  const ask = async () => {
-    const report = await runHaCheck(lab, '--fail', victim);
-    const instances = report.prediction?.instances ?? [];
-    const found = instances.map(({ instance, protection }) => [shortName(instance), protection]);
-    console.log(`check --fail ${victim}: ${JSON.stringify(instances)}`);
-    assert.deepEqual(Object.fromEntries(found), wanted);
-    return report;
-  };
-  return await lab.waitFor(`the prediction for ${victim}`, ask, 120_000, 3_000);
-}
-
-/** Replaces the capabilities of the key that Ganeti uses. */
-async function setCapabilities(lab: Lab, capabilities: Readonly<Record<string, string>>): Promise<void> {
-  await runCeph(lab, ['auth', 'caps', 'client.admin', ...Object.entries(capabilities).flat()]);
 }
 
 /** Gives the guest `ext` a new QEMU, which connects with the new capabilities, and waits for the problem to end. */

@@ -109,6 +109,7 @@ function toDecision(entry: EventLine): Decision | undefined {
     case 'powercycle-requested':
     case 'powercycle-proven':
     case 'connections-closed':
+    case 'ceph-told':
     case 'job-blocked':
     case 'redist-submitted':
     case 'master-ip-submitted':

@@ -9,7 +9,7 @@ import { listenToGuests } from './client.ts';
 import { qemuStates } from './qemu.ts';
 
 export { type GuestClient, listenToGuests } from './client.ts';
-export { qemuStates, waitForTransfer } from './qemu.ts';
+export { countFailedWrites, qemuStates, waitForTransfer } from './qemu.ts';
 export {
   assertNothingLost,
   formatVerdict,

@@ -33,6 +33,15 @@ export async function qemuStates(lab: Lab, name: string): Promise<Readonly<Recor
   return Object.fromEntries(states.filter((state) => state !== undefined));
 }
 
+/** Returns how many writes have failed in the guest's process on this host. */
+export async function countFailedWrites(lab: Lab, host: string, name: string): Promise<number> {
+  const socket = (await findSockets(lab, host)).get(name) ?? '';
+  const disks: unknown = await queryQmp(socket, 'query-blockstats');
+  if (!Array.isArray(disks)) throw new Error(`${name} on ${host} gives no statistics of its disks`);
+
+  return disks.reduce((sum: number, { stats }) => sum + stats.failed_wr_operations, 0);
+}
+
 /**
  * The amount of memory that a slow migration transfers in a second or two. By then Ganeti's job polls its
  * progress.

@@ -98,6 +98,7 @@ function describeNeeds({ needs = [] }: InstanceEntry): Pick<StoredInstance, 'hvp
 
 function identifyDisk({ name, disk_template: template, storage }: InstanceEntry): readonly string[] {
   if (template === 'blockdev') return ['manual', `/dev/disk/by-id/${name}`];
+  if (template === 'rbd') return ['rbd', name];
 
   const folder = storage === undefined ? SHARED_DIR : `${SHARED_DIR}/${storage}`;
   return template === 'ext' ? [EXT_STORAGE_PROVIDER, name] : ['loop', `${folder}/${name}/disk0`];

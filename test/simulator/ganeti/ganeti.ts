@@ -5,6 +5,7 @@ import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import { INSTANCE_START_GATE_HOOKS } from '../../../src/ganeti/job-preconditions.ts';
 import type { SimHost, World } from '../world/world.ts';
 import { createGanetiAdministrator, type SimGaneti } from './administrator.ts';
+import { installCephShortcut } from './ceph-shortcut.ts';
 import type { Configuration } from './config.ts';
 import { startAtBoot } from './daemons.ts';
 import { leaveDiskLocks } from './disk-locks.ts';
@@ -86,6 +87,7 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
   createCopies(ganeti, config);
   if (options.instances?.some(({ template }) => template === 'drbd')) installDrbd(ganeti);
   installPrograms(ganeti);
+  installCephShortcut(ganeti);
 
   followPowerAndNetwork(ganeti, config);
   return createGanetiAdministrator(ganeti);

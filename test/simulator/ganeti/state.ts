@@ -419,4 +419,12 @@ export const NODE_PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volu
 export type NodePart = (typeof NODE_PARTS)[number];
 
 /** What the storage probe can find on a node. */
-export const STORAGE_CLIENTS = ['good', 'nfs3', 'nolock', 'weak-key', 'no-key', 'silent'] as const;
+export const STORAGE_CLIENTS = [
+  'good',
+  'nfs3',
+  'nolock',
+  'profile-rbd',
+  'weak-key',
+  'no-key',
+  'silent',
+] as const;

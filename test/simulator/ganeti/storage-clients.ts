@@ -16,7 +16,8 @@ const CEPH_ERRORS: Readonly<Record<string, CephPoolReport['errors']>> = {
   'no-key': [{ step: 'connect', code: 'ENOTSUP', message: '[errno 95] error connecting to the cluster' }],
 };
 
-function getClient({ faults }: Ganeti, node: string): string {
+/** Returns the kind of mount or Ceph key that a node has. */
+export function getStorageClient({ faults }: Ganeti, node: string): string {
   const byLocks = { none: 'good', nfs4: 'good', nfs3: 'nfs3', 'rbd-weak-key': 'weak-key' };
   return faults.storageClients?.get(node) ?? byLocks[faults.locks ?? 'none'];
 }
@@ -27,7 +28,7 @@ export function describeMounts(
   node: string,
   paths: string[],
 ): Pick<UnmetRequirementsReport, 'mounts' | 'unanswered'> {
-  const client = getClient(ganeti, node);
+  const client = getStorageClient(ganeti, node);
   if (client === 'silent') return { unanswered: paths };
 
   const options = NFS3_OPTIONS[client];
@@ -39,7 +40,7 @@ export function describeMounts(
 export function withCephProbe(ganeti: Ganeti, { host }: GanetiHost, env: Env): Env {
   const run: Env['run'] = async (command) => {
     const { pools, seconds }: { pools: string[]; seconds: number } = JSON.parse(command.input ?? '');
-    const client = getClient(ganeti, host.ganetiName);
+    const client = getStorageClient(ganeti, host.ganetiName);
     const answering = client === 'silent' ? [] : pools;
     if (answering.length < pools.length) await env.clock.sleep(seconds * 1_000);
 
@@ -47,6 +48,7 @@ export function withCephProbe(ganeti: Ganeti, { host }: GanetiHost, env: Env): E
       pool,
       user: 'client.admin',
       errors: CEPH_ERRORS[client] ?? [],
+      mayMarkOsdsDown: client in CEPH_ERRORS ? undefined : client !== 'profile-rbd',
     }));
     return { kind: 'exited', code: 0, stdout: JSON.stringify(reports), stderr: '', durationMs: 0 };
   };

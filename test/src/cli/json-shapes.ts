@@ -102,7 +102,7 @@ export const REPORT_SHAPE = v.strictObject({
   result: v.string(),
   steps: v.array(
     v.strictObject({
-      step: v.picklist(['died', 'noticed', 'fenced', 'master', 'offline']),
+      step: v.picklist(['died', 'noticed', 'fenced', 'master', 'offline', 'ceph']),
       node: v.string(),
       sinceSeconds: SECONDS,
       seconds: SECONDS,

@@ -2,7 +2,10 @@
 
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
+import type { CephOwner } from '../../../../src/ceph/rules/owners.ts';
+import { CEPH_OWNERS_FILE } from '../../../../src/env/paths.ts';
 import type { Lab } from '../../cluster.ts';
+import { fullName } from '../../network.ts';
 import { labSourceDir } from '../../paths.ts';
 import { NotYet } from '../../wait.ts';
 
@@ -69,6 +72,42 @@ export async function waitForCeph(lab: Lab): Promise<void> {
     return states === 'active+clean' || new NotYet(states);
   };
   await lab.waitFor('all daemons and copies of Ceph', ask, 240_000, 3_000);
+}
+
+/** Returns the addresses on Ceph's blocklist. */
+export async function listBlocklist(lab: Lab): Promise<readonly string[]> {
+  const output = await runCeph(lab, ['osd', 'dump', '--format=json']);
+  return Object.keys(JSON.parse(output).blocklist);
+}
+
+/** Returns the version of the OSD map in which each OSD has joined, which changes if it is marked down. */
+export async function listOsdStarts(lab: Lab): Promise<readonly number[]> {
+  const { osds }: { osds: { up_from: number }[] } = JSON.parse(
+    await runCeph(lab, ['osd', 'dump', '--format=json']),
+  );
+  return osds.map((osd) => osd.up_from);
+}
+
+/**
+ * Waits until each host has ganeti-ha's list with the present run of the victim's OSD, if it has one, and with
+ * this many clients of the victim. Returns these clients.
+ */
+export async function waitUntilClientsListed(
+  lab: Lab,
+  victim: string,
+  count: number,
+): Promise<readonly string[]> {
+  const ask = async (): Promise<readonly string[] | NotYet> => {
+    const upFrom = (await listOsdStarts(lab))[lab.hosts.indexOf(victim)];
+    const files = await Promise.all(lab.hosts.map((host) => lab.exec(host, ['cat', CEPH_OWNERS_FILE])));
+    const texts = [...new Set(files.map(({ stdout }) => stdout))];
+
+    const owners: readonly CephOwner[] = JSON.parse(texts[0] ?? '[]');
+    const owner = owners.find(({ node }) => node === fullName(victim));
+    const isCurrent = texts.length === 1 && owner?.osds[0]?.upFrom === upFrom;
+    return isCurrent && owner?.clients.length === count ? owner.clients : new NotYet(texts.join('\n'));
+  };
+  return await lab.waitFor(`the Ceph clients of ${victim} on the list`, ask, 180_000, 2_000);
 }
 
 /**
