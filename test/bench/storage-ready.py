@@ -33,8 +33,8 @@ def is_locked(disk):
 
 
 def wait_for_nfs():
-    """NFS is ready when the server has dropped the dead node's lock on the only disk."""
-    [path] = glob.glob("/srv/ganeti/shared-file-storage/*/*")
+    """NFS is ready when the server has dropped the dead node's lock on the disk of the guest shop."""
+    [path] = glob.glob("/srv/ganeti/shared-file-storage/shop*/*")
     with open(path, "rb") as disk:
         if not is_locked(disk):
             sys.exit(f"the dead node has left no lock on {path}")
