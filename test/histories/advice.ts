@@ -1,6 +1,7 @@
 // Checks that the advice works: when all nodes are back, running the commands that status prints leads to OK.
 
 import { findProblem } from '../campaign/watch-health.ts';
+import { SHUTDOWN_TIMEOUT_MS, SHUTDOWN_TIMEOUT_TEXT } from '../simulator/scenario/poweroff.ts';
 import { withoutDomain } from './clusters.ts';
 import type { Run } from './run.ts';
 import { fingerprint } from './state.ts';
@@ -34,9 +35,28 @@ const GANETI_COMMANDS = {
   'gnt-node modify -C yes': 'promote',
 };
 
+/** Longer than the longest pause between two attempts to fence a node. */
+const RETRY_MS = 420_000;
+
+/**
+ * Fails if a shutdown hangs. Only a failing fencing may cause that: Pacemaker stops on its coordinator only after
+ * all other actions, so that node stays on until systemd's timeout.
+ */
+async function checkShutdowns(run: Run): Promise<void> {
+  const { lines } = run.sim.world;
+  const isFencingFailing = (atMs: number): boolean =>
+    lines.some(({ ms, text }) => ms <= atMs && atMs - ms < RETRY_MS && /^fencing: off \S+ failed/.test(text));
+
+  if (run.stopping.size > 0 && isFencingFailing(run.nowMs)) await run.wait(SHUTDOWN_TIMEOUT_MS);
+
+  const forced = lines.filter(({ ms, text }) => text === SHUTDOWN_TIMEOUT_TEXT && !isFencingFailing(ms));
+  for (const { host } of forced) run.fail(`shutdown: ${host} has timed out`);
+  for (const host of run.stopping) run.fail(`shutdown: ${host} is still on`);
+}
+
 /** Ends all network cuts, boots all nodes, and starts Corosync on them. */
 async function bringNodesBack(run: Run): Promise<void> {
-  for (const host of run.stopping) run.fail(`shutdown: ${host} is still on`);
+  await checkShutdowns(run);
   if (listSteps(run, ['heal', 'boot']).length === 0 && run.withoutCorosync.size === 0) return;
 
   await takeStep(run, { name: 'heal', target: 'all' });

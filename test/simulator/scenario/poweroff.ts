@@ -5,12 +5,25 @@ import { exited } from '../pacemaker/crm-tools.ts';
 import type { SimHost } from '../world/world.ts';
 import type { SimCluster } from './cluster.ts';
 
+/** The `JobTimeoutSec` of poweroff.target, after which systemd cuts the power. */
+export const SHUTDOWN_TIMEOUT_MS = 30 * 60_000;
+
+export const SHUTDOWN_TIMEOUT_TEXT = 'systemd: the shutdown has timed out';
+
 /** Stops ganeti-shutdown.service and, after the delay, Ganeti and Pacemaker. */
 export function powerOffBySystemd(
   { world, ganeti, pacemaker }: SimCluster,
   host: SimHost,
   delayMs: number,
 ): void {
+  const { boot } = host;
+  world.clock.after(SHUTDOWN_TIMEOUT_MS, () => {
+    if (!host.on || host.boot !== boot) return;
+
+    world.log(host, SHUTDOWN_TIMEOUT_TEXT);
+    world.powerOff(host);
+  });
+
   world.start(host, {
     vars: {},
     timeoutMs: 29 * 60_000,
