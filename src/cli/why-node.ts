@@ -13,7 +13,7 @@ import { isInstanceUnavailable } from '../health/rules/instances.ts';
 import { isMissingFactRequest, type MasterStatus, type OwnNodeIdentity } from '../master/rules/role.ts';
 import type { StartAction } from '../master/rules/start.ts';
 import type { MarkOfflineOrReadmitDecision, NodePassPlan } from '../nodes/rules/plan.ts';
-import { findLastFencing, parseFencingRequester } from '../pacemaker/fencing.ts';
+import { findLastFencing } from '../pacemaker/fencing.ts';
 import { Reason } from '../problems/codes.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import type { NodeStateEvidence } from '../state/event-log.ts';
@@ -91,15 +91,9 @@ function describeIncidentsAndInstances(
 
 /** Describes who fenced the node and who marked it offline, as far as there are records of it. */
 function describeFailureOf(node: string, { plan, events }: WhyCommandFacts): readonly string[] {
-  const { state, fencings } = findNode(plan, node);
-  const fencing = state === 'fenced' ? findLastFencing(fencings) : undefined;
-  if (fencing?.completedMs === undefined) return [];
-
-  const { client, completedMs } = fencing;
-  const what =
-    parseFencingRequester(client) === 'recover'
-      ? 'An administrator confirmed that it is off'
-      : 'It was fenced';
+  const state = findNode(plan, node);
+  const completedMs = state.state === 'fenced' ? findLastFencing(state.fencings)?.completedMs : undefined;
+  if (completedMs === undefined) return [];
 
   const ended = events
     .filter((entry) => entry.event === 'offline-submitted' || entry.event === 'job-ended')
@@ -110,7 +104,7 @@ function describeFailureOf(node: string, { plan, events }: WhyCommandFacts): rea
   const hasFailed = ended?.event === 'job-ended' && ended.outcome !== 'success';
   const isMarked = ended !== undefined && !hasFailed && plan.input.offlineInGaneti.includes(node);
   const marked = isMarked ? `, and ganeti-ha marked it offline (job ${ended.job})` : '';
-  return [`${what} at ${formatTime(completedMs)}${marked}.`];
+  return [`It ${describeProofOfPowerOff(state)} at ${formatTime(completedMs)}${marked}.`];
 }
 
 function collectDetails(node: string, facts: WhyCommandFacts): Pick<Explanation, 'evidence' | 'json'> {

@@ -3,11 +3,8 @@
 
 import { shell } from '../../env/quote.ts';
 import type { BootIdAndGuestsAnswer } from '../../ganeti/noded.ts';
-import { findLastFencing } from '../../pacemaker/fencing.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { ClusterNode } from './node.ts';
 import { hasNodeStateReason, type ObservedNodeState } from './node-state.ts';
-import { ADMINISTRATOR } from './watchdog-proof.ts';
 
 /**
  * The longest expected time from fencing a node until the Ganeti jobs that mark it offline have finished. If
@@ -66,11 +63,11 @@ export function isPoweredOffByFencing(state: ObservedNodeState | undefined): boo
 }
 
 /** Says how a node in the state `fenced` is known to have stopped. The result completes the node's name. */
-export function describeProofOfPowerOff(state: ClusterNode): string {
+export function describeProofOfPowerOff(state: ObservedNodeState): string {
   if (hasNodeStateReason(state, 'power-cycled')) return 'was rebooted by a power cycle';
-
-  const fencing = findLastFencing(state.fencings.filter(({ status }) => status === 'success'));
-  return fencing?.delegate === ADMINISTRATOR ? 'was confirmed as off by an administrator' : 'was fenced';
+  return hasNodeStateReason(state, 'confirmed-off')
+    ? 'was confirmed as off by an administrator'
+    : 'was fenced';
 }
 
 /**

@@ -38,6 +38,7 @@ export type NodeStateReasonId =
   | 'unclean-online'
   | 'membership-not-known'
   | 'fencing-proven'
+  | 'confirmed-off'
   | 'power-cycled'
   | 'fenced-but-unclean'
   | 'fencing-not-observed'
@@ -166,10 +167,10 @@ function determineFenced(
   }
 
   const notified = facts.notifiedFenced ? '; the notification confirms it' : '';
+  const isPowerCycled = proof.events.every(({ action }) => action === POWER_CYCLE_ACTION);
+  const byPersonOrDevice = proof.events[0]?.isConfirmed ? 'confirmed-off' : 'fencing-proven';
   const reason: StateReason = {
-    rule: proof.events.every(({ action }) => action === POWER_CYCLE_ACTION)
-      ? 'power-cycled'
-      : 'fencing-proven',
+    rule: isPowerCycled ? 'power-cycled' : byPersonOrDevice,
     text: `${proof.text}${notified}, and it has not come back`,
   };
   return { node, state: 'fenced', reasons: [reason, ...additionalReasons(seen)] };

@@ -7,7 +7,6 @@ import {
   hasRebootedWithoutGuests,
   isDead,
 } from '../../../../src/cluster/rules/dead.ts';
-import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
 import {
   countTolerableFailures,
   keepsQuorumWithout,
@@ -147,29 +146,11 @@ describe('the quorum', () => {
 });
 
 describe('the proof that a node is off', () => {
-  const BY_DEVICE = { status: 'success', delegate: 'h1', completedMs: 1 };
-  const BY_PERSON = { status: 'success', delegate: 'a human', completedMs: 2 };
-  const FAILED_LATER = { status: 'failed', delegate: 'h1', completedMs: 3 };
-
-  for (const [title, reason, fencings, expected] of [
-    ['names a fencing', 'fencing-proven', [BY_DEVICE], /^was fenced$/],
-    ['names a fencing that has left the history', 'fencing-proven', [], /^was fenced$/],
-    [
-      'names the administrator of the last success',
-      'fencing-proven',
-      [BY_DEVICE, BY_PERSON, FAILED_LATER],
-      /confirmed/,
-    ],
-    [
-      'names a power cycle, although it is recorded as a confirmation',
-      'power-cycled',
-      [BY_PERSON],
-      /power cycle/,
-    ],
+  for (const [title, reason, expected] of [
+    ['names a fencing', 'fencing-proven', /^was fenced$/],
+    ['names an administrator', 'confirmed-off', /confirmed/],
+    ['names a power cycle', 'power-cycled', /power cycle/],
   ] as const) {
-    it(title, () => {
-      const node = { state: 'fenced', reasons: [{ rule: reason }], fencings } as unknown as ClusterNode;
-      assert.match(describeProofOfPowerOff(node), expected);
-    });
+    it(title, () => assert.match(describeProofOfPowerOff(stateOf('b', `fenced ${reason}`)), expected));
   }
 });

@@ -86,7 +86,7 @@ describe('the node state from recorded output of a real cluster', () => {
     ['fenced', { fencing: 'unobserved' }, 'unknown fencing-not-observed'],
     ['fenced', { fencing: 'unobserved', notifiedFenced: ['h3'] }, 'fenced fencing-proven'],
     ['fenced', { simulatedUnproven: true }, 'lost simulated-unproven', /SIMULATED fencing-unproven/],
-    ['confirmed-by-hand', {}, 'fenced fencing-proven'],
+    ['confirmed-by-hand', {}, 'fenced confirmed-off'],
     ['clean-shutdown', OLD, 'left clean-stop'],
     ['fencing-pending', OLD, 'lost fencing-under-way', /^.*its fencing is under way/],
     ['fencing-failed', OLD, 'lost gone-unfenced', /^.*its fencing has failed and is tried again/],
