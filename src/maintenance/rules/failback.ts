@@ -189,17 +189,19 @@ function planRemoval(instance: FailbackInstance, node: string): PlanPart {
   const volumes = instance.oldVolumes ?? [];
   const doubt = findDoubtAboutVolumes(instance, node);
   if (doubt !== undefined) {
-    const remedy =
-      volumes.length === 0
-        ? ''
-        : `. If you do not need them: ${shell`ssh ${node} lvremove -f ${volumes.map(quoteWord)}`}`;
-    return { steps: [], left: [`keeps its old volumes: ${doubt}${remedy}`] };
+    return { steps: [], left: [`keeps its old volumes: ${addRemovalCommand(doubt, instance, node)}`] };
   }
 
   const steps: InstanceFailbackStep[] = [];
   if (volumes.length > 0) steps.push({ kind: 'remove-volumes', volumes });
   steps.push({ kind: 'untag', tags: instance.tags.filter((tag) => tag === formatReplacedDrbdCopyTag(node)) });
   return { steps, left: [] };
+}
+
+/** Appends the command with which an administrator removes volumes that ganeti-ha does not dare to remove. */
+function addRemovalCommand(doubt: string, { oldVolumes = [] }: FailbackInstance, node: string): string {
+  if (oldVolumes.length === 0) return doubt;
+  return `${doubt}. If you do not need them: ${shell`ssh ${node} lvremove -f ${oldVolumes.map(quoteWord)}`}`;
 }
 
 /**
@@ -277,7 +279,8 @@ function findObstacle(
   const obstacle = `its old volumes on ${node} are in the way of a new mirror`;
   const doubt = findDoubtAboutVolumes(instance, node);
   if (removesVolumes) return doubt && obstacle;
-  return doubt === undefined ? `${obstacle}. Add: --remove-old-volumes` : `${obstacle}, and ${doubt}`;
+  if (doubt === undefined) return `${obstacle}. Add: --remove-old-volumes`;
+  return `${obstacle}, and ${addRemovalCommand(doubt, instance, node)}`;
 }
 
 /**

@@ -47,6 +47,16 @@ describe('a mirrored instance that a failure took away', () => {
     assert.deepEqual(stepsOf({}, false), []);
   });
 
+  it('names the command that removes doubtful old volumes, if they are in the way', () => {
+    const instances = [{ ...DB, tags: [FROM] }];
+    const facts = { node: 'h3', instances, places: { targets: [] }, bringsBack: true, removesVolumes: false };
+    const [plan] = planInstanceFailbacks(facts);
+    assert.match(
+      plan?.left.join() ?? '',
+      /in the way .* If you do not need them: ssh h3 lvremove -f xenvg\/old$/,
+    );
+  });
+
   const doubts: Readonly<Record<string, Partial<FailbackInstance>>> = {
     'the node does not list its volumes': { oldVolumes: undefined },
     'a repair has given up data': { tags: [...DB.tags, KEEP_VOLUMES_TAG] },
