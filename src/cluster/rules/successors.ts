@@ -163,7 +163,14 @@ function findPlacementObstacle(
 ): FoundObstacle {
   const name = seen?.name ?? '';
   const ban = bans.find(({ node, resource }) => node === name && [id, ...containers].includes(resource));
-  if (ban !== undefined) return { kind: ban.kind, why: ban.why, ban };
+  if (ban !== undefined) {
+    // The ID of our own rule would tell the reader nothing, and that rule must not be removed.
+    return {
+      kind: ban.kind,
+      why: isCandidateBan(ban) ? 'kept from the role by its node agent' : ban.why,
+      ban,
+    };
+  }
 
   // A successor must run `ganeti-node`, because the documented setup colocates the master role with it.
   const roles = instances.filter(({ type }) => type === 'ganeti-node');

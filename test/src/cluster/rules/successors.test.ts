@@ -44,6 +44,11 @@ describe('the nodes to which the master role can move', () => {
     assert.deepEqual(await targets(BANNED), ['h3 (h2 banned by cli-ban-ganeti-master-on-h2)', null]);
   });
 
+  it("exclude a node that ganeti-ha's own rule bans, without naming that rule", async () => {
+    const byRule = BANNED.replaceAll('cli-ban-ganeti-master-on-h2', 'location-ganeti-master-rule');
+    assert.deepEqual(await targets(byRule), ['h3 (h2 kept from the role by its node agent)', null]);
+  });
+
   const NOBODY: readonly [string, Partial<PacemakerNode>, string[], string][] = [
     ['is down', { online: false }, ['h1', 'h2', 'h3'], 'h3 down'],
     ['is in standby', { standby: true }, ['h1', 'h2', 'h3'], 'h3 in standby'],
