@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
-import { formatDryRun } from '../../../src/cli/repair.ts';
+import { describeIdleRound, formatDryRun } from '../../../src/cli/repair.ts';
 import { formatRepairStatus, type RepairPlanView, toRepairPlanView } from '../../../src/cli/repair-view.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
@@ -48,6 +48,19 @@ function untilMsOf(listed: RepairPlanView['instances'][number] | undefined): num
 function tagStepOf(listed: RepairPlanView['instances'][number] | undefined) {
   return listed?.next.kind === 'tag' ? listed.next : assert.fail('its next step writes no tags');
 }
+
+describe('a round that has started nothing', () => {
+  it('says that the daemon has been faster', () => {
+    const running = view([{ tags: [FAILOVER, PENDING] }], {
+      jobs: [job(17, { status: 'unfinished', repair: 'id-1' })],
+    });
+    assert.equal(describeIdleRound(running), 'A repair is already running:');
+  });
+
+  it('says that no repair was started while the instance stays down', () => {
+    assert.equal(describeIdleRound(view([{}])), 'No repair was started:');
+  });
+});
 
 describe('the status of repairs', () => {
   it('shows whether the policy allows the repair of an instance', () => {
