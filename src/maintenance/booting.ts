@@ -26,7 +26,8 @@ const SSH_TIMEOUT_MS = 15_000;
 /** How far a node has booted. On a `joining` node Corosync runs, but Pacemaker has not finished joining. */
 export type BootState = 'ready' | 'joining' | 'not-ready';
 
-async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise<BootState> {
+/** Asks Pacemaker and the node's daemons how far the node has booted. */
+export async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise<BootState> {
   const address = ssconf.primaryIps.get(node);
   if (address === undefined) return 'not-ready';
 

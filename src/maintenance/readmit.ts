@@ -15,7 +15,7 @@ import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { readIncidentTags } from '../state/incident-tags.ts';
 import { FENCING_REHEARSAL_TAG, isInMaintenance } from '../state/maintenance-tags.ts';
 import { readRepairState } from '../state/repair-state.ts';
-import { waitForBootingNode } from './booting.ts';
+import { observeBootState, waitForBootingNode } from './booting.ts';
 import { failBackInstancesToNode } from './bring-back.ts';
 import { closeNodeIncidents } from './end-incidents.ts';
 import { runMaintenance } from './maintain.ts';
@@ -33,7 +33,13 @@ import {
 } from './session.ts';
 import { applyNodeMaintenanceStep } from './steps.ts';
 
-type ReadmitStep = () => Promise<Attempt>;
+interface ReadmitStep {
+  /** The line with which a dry run names the step. */
+  readonly text: string;
+  readonly run: () => Promise<Attempt>;
+  /** Whether a dry run can show the details of the step, although it has left out the earlier ones. */
+  readonly isPredictable: boolean;
+}
 
 /** Returns the node to service. Stops at the first step that fails; the same command continues from there. */
 export async function readmit(session: NodeMaintenanceSession): Promise<Attempt> {
@@ -43,19 +49,40 @@ export async function readmit(session: NodeMaintenanceSession): Promise<Attempt>
   if (options.retry) return await closeNodeIncidents(session, initial.value);
 
   const fenced = await findFencedNode(session);
-  if (fenced !== undefined && options.dryRun) {
-    session.io.print(`${session.node} would be switched on, and checked after its boot.\n`);
-  }
+  if (options.dryRun) await showStepsIfNotReady(session, initial.value, fenced !== undefined);
 
   const current = options.dryRun ? initial : await awaitRejoin(session, initial.value, fenced);
   if (current.kind === 'failed') return current;
 
-  const steps = listSteps(session, current.value);
+  const steps = listSteps(session, current.value).filter(
+    ({ isPredictable }) => isPredictable || !options.dryRun,
+  );
   if (steps.length === 0) {
     return await applyChangeThroughLuxid(session, (call) => confirmInService(call, session));
   }
 
-  return await runUntilFailure(steps);
+  return await runUntilFailure(steps.map(({ run }) => run));
+}
+
+/**
+ * Names the steps for a node that is off or booting. The rest of the dry run stops at its first check.
+ * Scenario: `a-dry-run-lists-the-steps-for-a-node-that-is-not-up-yet`.
+ */
+async function showStepsIfNotReady(
+  session: NodeMaintenanceSession,
+  entry: GanetiNode,
+  isFenced: boolean,
+): Promise<void> {
+  const { env, io, ssconf, node } = session;
+  const steps = listSteps(session, entry).map(({ text }) => text);
+  if (steps.length === 0 && !isFenced) return;
+
+  // A node whose maintenance has stopped Pacemaker looks like one that is joining.
+  const state = await observeBootState(env, ssconf, node);
+  if (state === 'ready' || (state === 'joining' && !entry.offline)) return;
+
+  const lines = [...(isFenced ? [`Switching ${node} on`] : []), `Waiting for ${node} to boot`, ...steps];
+  io.print(`${node} is not up yet. The steps would be:\n${lines.join('\n')}\n`);
 }
 
 /** Returns the node's name in Pacemaker if it was fenced and is still silent, and otherwise undefined. */
@@ -123,24 +150,25 @@ async function bootFencedNode(session: NodeMaintenanceSession, pacemakerName: st
 
 function listSteps(session: NodeMaintenanceSession, entry: GanetiNode): readonly ReadmitStep[] {
   const { offline, drained, tags = [] } = entry;
-  const { options } = session;
+  const { node, options } = session;
   const hasIncidents = readIncidentTags(tags).length > 0;
   const isMaintained = isInMaintenance(tags) || tags.includes(FENCING_REHEARSAL_TAG);
-  const wantsInstanceChanges = options.bringBack || options.removeOldVolumes;
-
-  // A dry run does not really set the node online or undrain it, so skip the later steps that need the node
-  // in service.
-  const staysOffline = options.dryRun && offline;
-  const staysEmpty = options.dryRun && (isMaintained || drained);
 
   const steps: ReadmitStep[] = [];
-  if (hasIncidents) steps.push(() => closeNodeIncidents(session, entry));
-  if (offline) steps.push(() => setNodeOnline(session));
-  if (isMaintained && !staysOffline) {
-    steps.push(() => withMaintenanceLock(session, () => runMaintenance(session, 'off')));
+  const add = (text: string, run: ReadmitStep['run'], isPredictable = true): void => {
+    steps.push({ text, run, isPredictable });
+  };
+
+  if (hasIncidents) add(`Closing the incidents of ${node}`, () => closeNodeIncidents(session, entry));
+  if (offline) add(`Checking ${node}, and setting it online`, () => setNodeOnline(session));
+  if (isMaintained) {
+    const end = (): Promise<Attempt> => runMaintenance(session, 'off');
+    add(`Ending the maintenance of ${node}`, () => withMaintenanceLock(session, end), !offline);
   }
-  if (wantsInstanceChanges && !staysEmpty) {
-    steps.push(() => withMaintenanceLock(session, () => failBackInstancesToNode(session)));
+  if (options.bringBack || options.removeOldVolumes) {
+    const text = options.bringBack ? `Moving instances back to ${node}` : `Removing old volumes on ${node}`;
+    const failBack = (): Promise<Attempt> => failBackInstancesToNode(session);
+    add(text, () => withMaintenanceLock(session, failBack), !isMaintained && !drained);
   }
   return steps;
 }
