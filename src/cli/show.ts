@@ -6,24 +6,29 @@ import { findNodeState } from '../cluster/rules/snapshot.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import type { ClusterStatus } from '../health/observe.ts';
-import { HEALTH_STATES } from '../health/rules/health.ts';
+import { type ClusterHealth, HEALTH_STATES } from '../health/rules/health.ts';
+import { findShownSeverity } from '../health/texts.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Severity } from '../problems/meanings/meaning.ts';
 import { getRemedy, type Problem } from '../problems/problem.ts';
-import { REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import { runGntHaOnMaster } from './shared.ts';
 
 /** The Nagios exit code UNKNOWN, used when the health cannot be determined and after a usage error. */
 export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
 
-/** Whether a command should be forwarded to the master. A master that is gone is not asked, because ssh would hang. */
+/**
+ * Whether a command should be forwarded to the master. A master that is gone is not asked, because ssh would hang.
+ * A node without Pacemaker, as during its maintenance, asks anyway, because it knows nothing itself.
+ */
 export function canForwardToMaster({
   snapshot: { onMaster, cluster, ssconf },
   found,
+  isSetUp,
 }: ClusterStatus): boolean {
   const isSimulated = found.some(({ code }) => code === Reason.simulated);
-  return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
+  const isOutside = isSetUp && cluster.answer.kind === 'unavailable' && cluster.answer.isStopped === true;
+  return !onMaster && !isSimulated && (isOutside || findNodeState(cluster, ssconf.masterNode) === 'member');
 }
 
 /**
@@ -51,11 +56,11 @@ export interface ProblemJson
 }
 
 /** Converts a problem for the JSON output. A problem without a remedy gets the default remedy of its code. */
-export function toProblemJson(problem: Problem): ProblemJson {
+export function toProblemJson(problem: Problem, health: ClusterHealth): ProblemJson {
   const { code, text, cause, node, instances, covers } = problem;
   return {
     code,
-    severity: REASON_CODE_DEFINITIONS[code].severity,
+    severity: findShownSeverity(problem, health),
     text,
     remedy: getRemedy(problem),
     cause,

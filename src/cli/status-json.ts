@@ -7,7 +7,6 @@ import { shell } from '../env/quote.ts';
 import { isOcfAgentJobSource, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import { type ClusterHealth, isWorkInProgress } from '../health/rules/health.ts';
-import { isInstanceDown } from '../health/rules/instances.ts';
 import {
   describeUnprotectedInstances,
   formatProblemTitle,
@@ -21,7 +20,6 @@ import type { Pause } from '../permissions/rules/overrides.ts';
 import { listActivePauses } from '../permissions/rules/overrides.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { createReasonCodeFilter } from '../problems/reasons.ts';
 import type { FailureRecord } from '../report/records.ts';
 import type { FailureReport } from '../report/rules/report.ts';
 import { buildFailureReport } from '../report/rules/report.ts';
@@ -87,13 +85,13 @@ export function toStatusView(
   const { cluster, overrides, ssconf, ganeti, nowMs } = snapshot;
   const { input } = plan;
   const jobs = ganeti?.jobs.filter(({ source }) => isOcfAgentJobSource(source));
-  const problems = listProblemsByUrgency(health);
+  const problems = listHealthProblemsForDisplay(health);
 
   return {
     health: health.state,
     summary: summarize(status, mergeSameProblemAcrossNodes(problems)),
     isActing: isWorkInProgress(health),
-    problems: problems.map(toProblemJson),
+    problems: problems.map((problem) => toProblemJson(problem, health)),
     mode: findOperatingMode(snapshot),
     quorum: cluster.answer.kind === 'ok' ? cluster.answer.value.quorum : null,
     mayFail: status.mayFail,
@@ -131,17 +129,6 @@ function listGaps({ gaps, health }: ClusterStatus): readonly string[] {
   return isMasterAwaited && gaps.length > 0 ? ["Ganeti's jobs are not known until a master answers."] : gaps;
 }
 
-function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
-  const shown = listHealthProblemsForDisplay(health);
-
-  // The critical problems come first, then the problems of instances that are down. The latter may be mere
-  // warnings, but they explain why the overall health is critical.
-  const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
-  const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
-
-  return [...new Set([...shown.filter(createReasonCodeFilter('critical')), ...ofDown, ...shown])];
-}
-
 /** Returns the line that a monitoring system shows: the worst problem, and the numbers of nodes and instances. */
 function summarize({ snapshot, plan, health }: ClusterStatus, problems: readonly Problem[]): string {
   const { instances } = health;
@@ -150,7 +137,9 @@ function summarize({ snapshot, plan, health }: ClusterStatus, problems: readonly
   if (isInMaintenanceMode(snapshot.cluster)) parts.push('Pacemaker is in maintenance mode');
 
   const members = plan.states.filter(({ state }) => state === 'member');
-  parts.push(`${members.length} of ${formatCount(plan.states.length, 'node')} in the cluster`);
+  if (snapshot.cluster.answer.kind === 'ok') {
+    parts.push(`${members.length} of ${formatCount(plan.states.length, 'node')} in the cluster`);
+  }
 
   if (instances?.length) {
     const running = instances.filter(({ state }) => state === 'running');

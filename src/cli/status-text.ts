@@ -12,10 +12,9 @@ import {
 import { OPERATING_MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { describePauses } from '../permissions/rules/overrides.ts';
 import { Reason } from '../problems/codes.ts';
-import type { Problem } from '../problems/problem.ts';
-import { REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { formatRepairCounts, formatRepairStatus } from './repair-view.ts';
 import { formatSection } from './shared.ts';
+import type { ProblemJson } from './show.ts';
 import type { StatusView } from './status-json.ts';
 
 /** The number of instances above which they are shown in groups. */
@@ -52,8 +51,8 @@ export function formatStatus(status: StatusView, nowMs: number, isAll: boolean):
   ].join('\n');
 }
 
-function formatWithSeverity(problem: Problem): readonly string[] {
-  const severity = REASON_CODE_DEFINITIONS[problem.code].severity.toUpperCase();
+function formatWithSeverity(problem: ProblemJson): readonly string[] {
+  const severity = problem.severity.toUpperCase();
   return formatProblemLines(problem).map((line, index) => (index === 0 ? severity : '').padEnd(9) + line);
 }
 
@@ -90,7 +89,10 @@ function formatMaster(status: StatusView): string {
   const { successors, nodes, problems, quorum, mayFail, mode } = status;
   const { ganeti, pacemaker, agree } = status.master;
   if (nodes.some(({ node, state }) => node === ganeti && state === 'lost')) return `${ganeti}, which is lost`;
-  if (problems.some(({ covers }) => covers?.includes(Reason.noMaster))) return 'the role is moving';
+
+  const covered = problems.flatMap(({ covers = [] }) => covers);
+  const isMoving = covered.includes(Reason.noMaster) || covered.includes(Reason.masterDisputed);
+  if (isMoving) return 'the role is moving';
   if (pacemaker?.length === 0) return `none; the last one was ${ganeti}`;
   if (agree === false) return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ')}: THEY DO NOT AGREE`;
   if (successors === null || quorum !== true) return ganeti;

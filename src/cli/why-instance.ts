@@ -12,6 +12,7 @@ import {
   toInstanceStateForDisplay,
 } from '../instances/rules/health.ts';
 import { hasInstanceStoppedTag } from '../maintenance/rules/tags.ts';
+import { adviseRecoverCommand } from '../permissions/rules/observe-only.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { fillRemedyPlaceholders } from '../problems/problem.ts';
@@ -200,6 +201,7 @@ function describeNextFailure(
         )
       : `If its node fails: ${describeFailoverProtection(protection)}`;
   const lines = protection === 'not-needed' ? [] : [forecast];
+  if (protection === 'after-recover') return [...lines, ...formatRemedyLines(adviseRecoverCommand(primary))];
   if (!hasUnacceptedFailoverRisk(protection)) return lines;
 
   const ofRisk = new Map(Object.entries(REMEDY_BY_FAILOVER_RISK)).get(protection);

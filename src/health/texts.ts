@@ -4,6 +4,7 @@ import { formatTruncatedList } from '../env/format.ts';
 import { shell } from '../env/quote.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
+import type { Severity } from '../problems/meanings/meaning.ts';
 import { formatProblem, getRemedy, type Problem } from '../problems/problem.ts';
 import { createReasonCodeFilter, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { advise, ensureFullStop, formatRemedyLines } from '../problems/remedy.ts';
@@ -22,11 +23,33 @@ export function formatProblemLines(problem: Problem): readonly string[] {
   return [`${problem.code} ${ensureFullStop(problem.text)}`, ...remedy];
 }
 
-/** Returns the problems for a reader. Work that is on time replaces the problems that it explains. */
+/** Returns the problems for a reader, the urgent ones first. Work that is on time replaces those that it explains. */
 export function listHealthProblemsForDisplay(health: ClusterHealth): readonly Problem[] {
   const { work } = health;
   const others = health.problems.filter(({ isPartOfWork }) => !isPartOfWork);
-  return listAllHealthProblems(work === undefined ? health : { ...health, problems: [...others, work] });
+  const shown = listAllHealthProblems(
+    work === undefined ? health : { ...health, problems: [...others, work] },
+  );
+
+  const critical = shown.filter((problem) => findShownSeverity(problem, health) === 'critical');
+  return [...new Set([...critical.filter(createReasonCodeFilter('critical')), ...critical, ...shown])];
+}
+
+/**
+ * Returns the severity with which a problem is shown. A warning becomes critical if it stands for a critical
+ * problem, or explains an instance that is down. A critical headline thus always has a critical problem below it.
+ */
+export function findShownSeverity(
+  { code, covers = [], instances }: Problem,
+  health: ClusterHealth,
+): Severity {
+  const hasCriticalCode = [code, ...covers].some(
+    (each) => REASON_CODE_DEFINITIONS[each].severity === 'critical',
+  );
+  const isAnyDown = health.instances?.some(
+    (line) => isInstanceDown(line) && instances?.includes(line.instance),
+  );
+  return hasCriticalCode || isAnyDown ? 'critical' : 'warning';
 }
 
 /**
@@ -56,8 +79,10 @@ function toCauseKey(problem: Problem): string {
 }
 
 /** Merges the problems that differ only in their node. The remedy of a merged problem names the first node. */
-export function mergeSameProblemAcrossNodes(problems: readonly Problem[]): readonly Problem[] {
-  const merged: Problem[] = [];
+export function mergeSameProblemAcrossNodes<Shown extends Problem>(
+  problems: readonly Shown[],
+): readonly Shown[] {
+  const merged: Shown[] = [];
 
   for (const [first, ...others] of Map.groupBy(problems, toCauseKey).values()) {
     if (first === undefined) continue;
@@ -82,7 +107,7 @@ export function formatProblemTitle({ code, node }: Problem): string {
 
 const OTHER_PROTECTIONS = {
   protected: 'protected',
-  'after-recover': 'needs an administrator: gnt-ha recover',
+  'after-recover': 'needs an administrator',
   'left-to-harep': 'left to harep',
   'not-needed': '',
   accepted: 'not protected, as you have accepted',

@@ -14,13 +14,13 @@ import {
 } from '../health/rules/instances.ts';
 import {
   describeFailoverProtection,
+  findShownSeverity,
   formatProblemTitle,
   listHealthProblemsForDisplay,
   mergeSameProblemAcrossNodes,
 } from '../health/texts.ts';
 import { Reason } from '../problems/codes.ts';
 import { getRemedy, type Problem } from '../problems/problem.ts';
-import { createReasonCodeFilter, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { ensureFullStop } from '../problems/remedy.ts';
 import { computeNextPassDelayMs } from '../repair/summary.ts';
 import { describeRedactedEntry } from '../state/event-texts.ts';
@@ -61,7 +61,7 @@ ${warnOfOldPass(view, nowMs)}
 <header class="${health.state}">${renderBadge(health.state)} <h1>${describeHealth(health, problems)}</h1>
 ${isWorkInProgress(health) && renderBadge('busy', describeWork(view))} ${pointToFailedChecks(results)}</header>
 ${renderTiles(view)}
-${renderProblemSection(problems, shorten)}
+${renderProblemSection(problems, health, shorten)}
 ${renderIncidentSection(view)}
 ${renderCheckSection(health, results, shorten)}
 </div>
@@ -135,24 +135,23 @@ function hideScriptOutput(problem: Problem): Problem {
 
 /** Returns the problems as `gnt-ha status` words and merges them, the critical ones first. */
 function listProblems(health: ClusterHealth): readonly Problem[] {
-  const problems = listHealthProblemsForDisplay(health).map(hideScriptOutput);
-
-  return mergeSameProblemAcrossNodes([
-    ...problems.filter(createReasonCodeFilter('critical')),
-    ...problems.filter(createReasonCodeFilter('warning')),
-  ]);
+  return mergeSameProblemAcrossNodes(listHealthProblemsForDisplay(health).map(hideScriptOutput));
 }
 
 const MAX_PROBLEMS = 20;
 
-function renderProblemSection(problems: readonly Problem[], shorten: HostNameShortener): Html | false {
+function renderProblemSection(
+  problems: readonly Problem[],
+  health: ClusterHealth,
+  shorten: HostNameShortener,
+): Html | false {
   if (problems.length === 0) return false;
 
   const items = problems.slice(0, MAX_PROBLEMS).map((problem) => {
     const { code, text, instances } = problem;
 
     // Host names are not shortened in the advice, because the administrator may copy a command from it.
-    return html`<li data-key="${toProblemKey(problem)} ${instances?.[0] ?? ''}">${renderBadge(REASON_CODE_DEFINITIONS[code].severity)} <a href="why#${code}">Explain ${code}</a>
+    return html`<li data-key="${toProblemKey(problem)} ${instances?.[0] ?? ''}">${renderBadge(findShownSeverity(problem, health))} <a href="why#${code}">Explain ${code}</a>
 <div><b>${shorten(ensureFullStop(text))}</b><p>${renderRemedySteps(getRemedy(problem))}</p></div></li>`;
   });
 

@@ -88,7 +88,12 @@ export interface FenceEvent extends FencingAttempt {
 /** The result of `queryClusterState`. With `unavailable`, nothing is known about any node. */
 export type ClusterStateAnswer = Result<
   ClusterState,
-  { readonly kind: 'unavailable'; readonly message: string }
+  {
+    readonly kind: 'unavailable';
+    readonly message: string;
+    /** Set if Pacemaker does not run on this host, as opposed to one that hangs or answers with an error. */
+    readonly isStopped?: true;
+  }
 >;
 
 /**
@@ -154,6 +159,9 @@ const ARGS = [
   '--fence-history=3',
 ];
 
+/** `CRM_EX_DISCONNECT` in Pacemaker's results.h. */
+const EXIT_NOT_CONNECTED = 102;
+
 /**
  * Asks Pacemaker on this node for the state of the cluster. Returns `unavailable` after a timeout,
  * an error such as exit code 102 (not connected), or output that cannot be read.
@@ -162,7 +170,9 @@ export async function queryClusterState(env: Env, timeoutMs: number): Promise<Cl
   // crm_mon runs in UTC, because the ID of a fencing event contains the printed time.
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
   if (outcome.kind !== 'exited' || outcome.code !== 0) {
-    return unavailable(`crm_mon did not report the state of the cluster: ${describeCommandFailure(outcome)}`);
+    const message = `crm_mon did not report the state of the cluster: ${describeCommandFailure(outcome)}`;
+    const isStopped = outcome.kind === 'exited' && outcome.code === EXIT_NOT_CONNECTED;
+    return { kind: 'unavailable', message, ...(isStopped && { isStopped }) };
   }
 
   const answer = await parseClusterState(outcome.stdout, await readGanetiNameAttributes(env));

@@ -15,6 +15,9 @@ const PLANNED = /^> gnt-ha \S+ (maintenance|readmit|rehearse|switchover)\b/;
 /** The recovery from a single death takes less time than this in each simulated cluster that promises one. */
 const RECOVERY_MS = 100_000;
 
+/** A fence device that needs longer cannot be told from a dead one, so its fencing is not on time. */
+const DEVICE_MS = 20_000;
+
 /** Longer than any step may take without a running job. The longest is a boot. */
 const OVERDUE_MS = 660_000;
 
@@ -39,6 +42,8 @@ export class CalmWatch {
   #work: Work | undefined;
   /** How many harmless commands are running. They end before the planned work does. */
   #readers = 0;
+  /** When Corosync noticed the death, or infinity once the node was fenced in time. */
+  #unfencedSinceMs: number | undefined;
   #shown: { readonly text: string; readonly sinceMs: number } | undefined;
 
   constructor(watched: Watched) {
@@ -50,7 +55,7 @@ export class CalmWatch {
     const { world, ganeti, pacemaker } = this.#watched.simCluster;
     const work = this.#work;
     if (work?.kind !== 'death') return work !== undefined;
-    if (world.clock.now() - work.atMs > RECOVERY_MS) return false;
+    if (world.clock.now() - work.atMs > RECOVERY_MS || this.#isFencingLate) return false;
 
     // A node that the fencing has rebooted is not marked offline.
     if (world.host(work.host)?.on) return false;
@@ -61,9 +66,24 @@ export class CalmWatch {
     return isGuestDown || !ganeti.isOffline(work.host) || pacemaker.masterOn().length === 0;
   }
 
+  get #isFencingLate(): boolean {
+    const nowMs = this.#watched.simCluster.world.clock.now();
+    return nowMs - (this.#unfencedSinceMs ?? nowMs) >= DEVICE_MS;
+  }
+
+  #followFencing(text: string): void {
+    const { clock } = this.#watched.simCluster.world;
+    if (text.startsWith('corosync: ring')) this.#unfencedSinceMs ??= clock.now();
+
+    // A late fencing stays late, because an answer that is under way may still show it.
+    const isFenced = /^fencing: \S+ \S+ done/.test(text);
+    if (isFenced && !this.#isFencingLate) this.#unfencedSinceMs = Infinity;
+  }
+
   /** Follows the log of the scenario. */
   see(text: string): void {
     const work = this.#work;
+    if (work?.kind === 'death') this.#followFencing(text);
     if (text.startsWith('> ') && !HARMLESS.test(text)) this.#begin(text);
 
     if (text.startsWith('> gnt-ha') && HARMLESS.test(text)) this.#readers += 1;

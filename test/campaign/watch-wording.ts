@@ -3,6 +3,7 @@
 import { runCommandLine } from '../../src/cli/main.ts';
 import type { ProblemJson } from '../../src/cli/show.ts';
 import { formatStatus } from '../../src/cli/status-text.ts';
+import type { Env } from '../../src/env/env.ts';
 import { Reason } from '../../src/problems/codes.ts';
 import { isInMaintenance } from '../../src/state/maintenance-tags.ts';
 import { isPaused } from './overrides-truth.ts';
@@ -27,13 +28,15 @@ export async function checkAdvice(
   for (const problem of status.problems) {
     for (const { command = '', host } of problem.remedy) {
       const key = [problem.code, command, status.mode, status.quorum].join();
-      const isFencingHere = /^gnt-ha fence \S+$/.test(command) && host === undefined && !tried.has(key);
+      const isNew = !tried.has(key);
+      const isFencingHere = /^gnt-ha fence \S+$/.test(command) && host === undefined && isNew;
       tried.add(key);
 
       // Without `--yes` and without a terminal, the command only checks whether it may fence.
       const answer = isFencingHere ? await runCommandLine(env, command.split(' ').slice(1)) : undefined;
       const refusal =
         /(?:is not fenced|cannot fence).*/.exec(answer?.stderr ?? '')?.[0] ??
+        (isNew ? await findUsageError(command, env) : undefined) ??
         findRefusal(command, problem, watched, look);
 
       if (refusal !== undefined && isCurrent()) {
@@ -41,6 +44,32 @@ export async function checkAdvice(
       }
     }
   }
+}
+
+/** A user without root, for whom `gnt-ha` parses the command line and then does nothing. */
+const UNPRIVILEGED = {
+  version: 'unknown',
+  lacksRoot: true,
+  terminal: () => undefined,
+  confirm: async () => false,
+  interrupted: () => new Promise<never>(() => {}),
+};
+
+/** Returns why an advised command of `gnt-ha` could not be pasted into a shell as it is. */
+async function findUsageError(line: string, env: Env): Promise<string | undefined> {
+  // Only a shell could split a line with quoted names.
+  const commands = /['"]/.test(line) ? [] : line.split(' && ');
+
+  for (const [program, ...args] of commands.map((command) => command.split(' '))) {
+    if (program !== 'gnt-ha') continue;
+
+    const placeholder = args.find((word) => word === 'NODE' || word === 'INSTANCE');
+    if (placeholder !== undefined) return `${placeholder} is not filled in`;
+
+    const { stderr } = await runCommandLine(env, args, undefined, UNPRIVILEGED);
+    if (stderr.startsWith('error: ')) return stderr.split('\n')[0];
+  }
+  return undefined;
 }
 
 /** Returns why a command that cannot be tried without an effect would be refused, or would not help. */
@@ -100,6 +129,10 @@ export function checkClaims({ simCluster, report }: Watched, { status, host }: L
   const isRolePromised = /; the role could move to (?!no node)/.test(formatStatus(status, 0, false));
   if (isRolePromised && (!pacemaker.hasQuorum(host.name) || status.mode !== 'armed')) {
     report(CLAIMS, 'the status says that the role could move, but it would not');
+  }
+
+  if (status.health === 'critical' && !status.problems.some(({ severity }) => severity === 'critical')) {
+    report(CLAIMS, 'the headline is critical, but none of the problems is');
   }
 
   const isUnprotected = status.instances?.some(({ protection }) => !WITHOUT_POLICY.test(protection));

@@ -26,6 +26,7 @@ import {
   listNodeProblems,
 } from '../../nodes/rules/problems.ts';
 import { listNodesWithHealthyMasterRole, type ResourcePlacement } from '../../pacemaker/cib.ts';
+import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import {
   describeFenceDeviceBan,
   type FenceDeviceBan,
@@ -135,6 +136,16 @@ const LAST_VOTE = publicProblem(
 
 const NO_LUXID = publicProblem(Reason.luxidUnusable, 'luxid does not answer on the master.');
 
+/** Only the master knows whether a node is in maintenance. */
+const PACEMAKER_STOPPED = publicProblem(
+  Reason.clusterStateUnknown,
+  'Pacemaker does not run on this node, which is normal only during its maintenance.',
+  [
+    ...advise('For the state of the cluster and of this node, run', 'gnt-ha status', RUN_ON_MASTER),
+    ...advise('If it is not in maintenance, check', 'systemctl status pacemaker corosync'),
+  ],
+);
+
 const NO_VOTES = publicProblem(Reason.clusterStateUnknown, 'Corosync does not report its votes.');
 const NO_MASTER = publicProblem(
   Reason.noMaster,
@@ -226,7 +237,7 @@ function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
 
   // An instance that runs twice is listed first, because every second may damage its data.
   const secondCopies = reasons.filter(({ code }) => code === Reason.instanceRunsTwice);
-  if (answer.kind === 'unavailable') return [...secondCopies, describeUnresponsivePacemaker(answer.message)];
+  if (answer.kind === 'unavailable') return [...secondCopies, describeMissingPacemaker(answer, snapshot)];
 
   const { quorum } = answer.value;
   const isDrained = snapshot.ganeti?.queueDrained === true;
@@ -267,6 +278,13 @@ function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
     .filter((problem) => !isSymptomOfFork(problem, forks))
     .filter((problem) => !isSymptomOfLostNetwork(problem, networkFaults, snapshot.ssconf.masterNode));
   return dropRedundantProblems(causes, new Set(overdue.map(({ instance }) => instance)));
+}
+
+function describeMissingPacemaker(
+  { isStopped, message }: Extract<ClusterStateAnswer, { kind: 'unavailable' }>,
+  { onMaster }: HealthAssessmentFacts['snapshot'],
+): Problem {
+  return isStopped && !onMaster ? PACEMAKER_STOPPED : describeUnresponsivePacemaker(message);
 }
 
 /** Returns Ganeti's names of the nodes on which the master role runs and has not failed. */

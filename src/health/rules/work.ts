@@ -3,7 +3,8 @@
 
 import { BOOT_GRACE_MS } from '../../cluster/rules/booting.ts';
 import { describeProofOfPowerOff } from '../../cluster/rules/dead.ts';
-import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
+import { isRebootingOrPoweringOff } from '../../cluster/rules/members.ts';
+import { type ClusterNode, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
 import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
 import {
   findLastSuccessMs,
@@ -20,7 +21,7 @@ import { isReturnWanted } from '../../nodes/rules/returns.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { createReasonCodeFilter } from '../../problems/reasons.ts';
-import { FENCING_REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
+import { FENCING_REHEARSAL_TAG, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import type { PlannedWork } from '../../state/planned-work.ts';
 import { isRecoveryOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { SnapshotWithPlannedActions } from '../inspect.ts';
@@ -30,6 +31,10 @@ import type { InstanceHealth } from './instances.ts';
 export interface WorkTimes {
   /** How long ago Corosync's membership last changed. */
   readonly ringAgeMs: number;
+  /** How long ago ganeti-ha last began, renewed or ended the delay of a fencing. */
+  readonly delayAgeMs: number;
+  /** How long ago Ganeti wrote the name of its master on this host. */
+  readonly masterNameAgeMs: number;
   /** Whether Corosync has quorum. Pacemaker reports none until it has elected its coordinator. */
   readonly hasCorosyncQuorum: boolean;
   /** How long ago the master role finished its start on this host, or 0 while it starts. */
@@ -44,9 +49,11 @@ export const NOT_KNOWN_YET = 'not-known-yet';
 const LIMIT_MS = {
   /** Corosync's detection of a death, or the continuation of a command on a new master. */
   brief: 15_000,
-  /** Pacemaker's election, and the first look of a new master at the cluster. */
+  /** The work of a fence device. A dead BMC is reported only after its timeouts, which can add up to minutes. */
+  device: 20_000,
+  /** Pacemaker's election, its reaction to a manual failover, and the first look of a new master at the cluster. */
   settling: 60_000,
-  /** A fencing, the move of the master role, or the job that sets a node offline or online. */
+  /** A fencing with its delay, the move of the master role, or the job that sets a node offline or online. */
   step: 120_000,
   /** All failovers after a fencing, or one step of planned work. Either may have to wait for a boot. */
   long: BOOT_GRACE_MS,
@@ -181,7 +188,7 @@ function listSteps(facts: Facts): readonly Step[] {
   const steps = [...listRecoverySteps(facts), ...(planned ? listPlannedSteps(planned, facts) : [])];
   if (steps.length > 0) return steps;
 
-  const step = findStepOfNewMaster(facts) ?? findDetectionStep(facts);
+  const step = findStepOfNewMaster(facts) ?? findStepOfManualFailover(facts) ?? findDetectionStep(facts);
   return step === undefined ? [] : [step];
 }
 
@@ -339,7 +346,9 @@ function listElectionSteps({ plan, times }: Facts): readonly Step[] {
 }
 
 function findRecoveryStep(state: ClusterNode, facts: Facts): Step | undefined {
-  if (state.state === 'member') return findStepOfRejoinedNode(state, facts);
+  if (state.state === 'member') {
+    return findStepOfRejoinedNode(state, facts) ?? findStepOfRebootedNode(state, facts);
+  }
   if (state.state === 'fenced') return findStepOfFencedNode(state, facts) ?? findPowerOnStep(state, facts);
   return findFencingStep(state, facts) ?? findPowerOnStep(state, facts);
 }
@@ -354,6 +363,10 @@ function findFencingStep(state: ClusterNode, { snapshot, plan, times }: Facts): 
   // A remote node leaves without a new ring. Pacemaker's own timeout ends the first attempt to fence it.
   const ageMs = pacemaker?.type === 'remote' ? 0 : times.ringAgeMs;
   if (!isRunning || ageMs >= LIMIT_MS.step || plan.input.offlineInGaneti.includes(node)) return undefined;
+
+  // A watchdog ends the fencing even if the device hangs.
+  const isDeviceLate = Math.min(ageMs, times.delayAgeMs) >= LIMIT_MS.device;
+  if (heldFor === undefined && isDeviceLate && !state.hasWatchdog) return undefined;
 
   const step = heldFor === undefined ? 'Pacemaker is fencing it' : 'is fenced unless it returns soon';
   const explains = node === snapshot.ssconf.masterNode ? OF_MOVING_ROLE : [];
@@ -446,6 +459,21 @@ function findStepOfRejoinedNode(state: ClusterNode, facts: Facts): Step | undefi
   return isStarting ? { ...step, text: `${node} is back, and its instances are starting` } : undefined;
 }
 
+/**
+ * Returns the step of a node whose shutdown has begun a maintenance, which the daemon ends after the boot.
+ * Scenario: `status-is-calm-after-a-plain-reboot`.
+ */
+function findStepOfRebootedNode(state: ClusterNode, { snapshot, times }: Facts): Step | undefined {
+  const { node } = state;
+  const entry = snapshot.ganeti?.nodes.find(({ name }) => name === node);
+  const isBack = entry?.tags.includes(SHUTDOWN_TAG) && !entry.offline && !isRebootingOrPoweringOff(state);
+  if (!isBack || times.ringAgeMs >= LIMIT_MS.step) return undefined;
+
+  // Its mirrors have been behind since the shutdown, which was a boot earlier.
+  const text = `${node} is back after its shutdown, and is returning to service`;
+  return { node, ageMs: times.ringAgeMs + BOOT_GRACE_MS, text, isPlanned: true };
+}
+
 function listPlannedSteps(planned: PlannedWork, facts: Facts): readonly Step[] {
   const { snapshot } = facts;
   const hasJob = snapshot.ganeti?.jobs.some(
@@ -498,6 +526,23 @@ function describePlannedStep({ command }: PlannedWork, state: ClusterNode, facts
   if (state.state !== 'member' && command !== 'maintenance') return 'it waits for the node to boot';
   if (isMoving) return 'instances are moving';
   return command === 'readmit' ? 'the node is returning to service' : 'the node is being prepared';
+}
+
+/**
+ * Returns a step for the time between `gnt-cluster master-failover` and the monitor that notices it.
+ * Scenario: `status-is-calm-after-a-manual-master-failover`.
+ */
+function findStepOfManualFailover({ snapshot, roleHolders, successors, times }: Facts): Step | undefined {
+  const { cluster, ssconf } = snapshot;
+  const [holder, ...others] = (roleHolders ?? []).map((name) => ganetiNameOf(cluster, name));
+  if (holder === undefined || holder === ssconf.masterNode || others.length > 0) return undefined;
+
+  const areBothUp = [holder, ssconf.masterNode].every((node) => findNode(cluster, node).state === 'member');
+  const canFollow = areBothUp && successors?.stopped === null;
+  if (!canFollow || times.masterNameAgeMs >= LIMIT_MS.settling) return undefined;
+
+  const text = `Ganeti has made ${ssconf.masterNode} its master, and Pacemaker is about to follow`;
+  return { ageMs: times.masterNameAgeMs, text, explains: OF_MOVING_ROLE, isPlanned: true };
 }
 
 /** Returns the start of the master role on this host, whatever has moved it here. Pacemaker limits that start. */

@@ -175,7 +175,11 @@ function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
   }
 
   for (const { node, hasFailedFencing } of nodes) {
-    if (hasFailedFencing) notes.push(`Attempts to fence ${node} have failed. See: gnt-ha check`);
+    if (hasFailedFencing) {
+      notes.push(
+        `Attempts to fence ${node} have failed. For the cause, search Pacemaker's log on the other nodes for "pacemaker-fenced".`,
+      );
+    }
   }
 
   // Mention it if an administrator declared the node powered off with `gnt-ha recover`. If that command is
@@ -277,7 +281,7 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
     shutdown: `${requested} by ganeti-ha, because the node stayed away from the cluster.`,
     return: `${requested} by ganeti-ha.`,
     missing: `${requested} by ganeti-ha, because the node stayed away from the cluster.`,
-    fault: `${requested} by ganeti-ha, because the node reported a fault. See: gnt-ha incidents`,
+    fault: `${requested} by ganeti-ha, because the node reported a fault. See: ${shell`gnt-ha report --log ${node}`}`,
     powercycle: `No fence device fenced ${node}. ganeti-ha rebooted it through noded, because nodes.use-powercycle is set.`,
     recover: `An administrator confirmed with gnt-ha recover on ${origin} that ${node} is off.`,
     person: `${requested} manually, with gnt-ha fence on ${origin}.`,

@@ -558,6 +558,22 @@ export const VARIANTS: readonly Variant[] = [
     schedule: readSchedule('cli/advice-during-a-pause-ends-the-pause-first'),
   },
   {
+    name: 'advises-without-a-node',
+    replaces: ['src/pacemaker/fencing.ts'],
+    invariant: 22,
+    message: 'missing required argument',
+    sentence: 'the status advises gnt-ha recover without a node',
+    schedule: readSchedule('cli/status-asks-for-help-while-a-fence-device-hangs'),
+  },
+  {
+    name: 'shows-only-warnings',
+    replaces: ['src/health/texts.ts'],
+    invariant: 23,
+    message: 'none of the problems',
+    sentence: 'a critical headline stands above a list of warnings',
+    schedule: readSchedule('cli/status-is-calm-during-a-master-failover'),
+  },
+  {
     name: 'calls-each-node-fenced',
     replaces: ['src/cluster/rules/dead.ts'],
     invariant: 23,

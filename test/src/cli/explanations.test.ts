@@ -146,3 +146,54 @@ it('another node passes each question on to the master, and prints its answer', 
     '1 root@h1.lab.test -- gnt-ha check --here --fail h3',
   ]);
 });
+
+it('status stops saying that nothing needs to be done before a hanging fence device has failed', async () => {
+  const { outputOf } = await runPrinting('status-asks-for-help-while-a-fence-device-hangs');
+  assert.match(
+    outputOf('h1 status'),
+    /^CRITICAL: .*\s+problems:\s+CRITICAL GNH391 .*Nothing needs to be done/,
+  );
+  assert.match(outputOf('h1 status', 1), /GNH303 .*its fencing is under way.*\n.*test the device/);
+  assert.doesNotMatch(outputOf('h1 status', 1), /Nothing needs to be done/);
+});
+
+it('status on a node in maintenance says why Pacemaker may be stopped, and counts no nodes', async () => {
+  const { outputOf } = await runPrinting('status-on-a-node-in-maintenance-points-to-the-master');
+  assert.match(outputOf('h2 status'), /The master h1 cannot be reached with ssh/);
+  assert.match(
+    outputOf('h2 status --here'),
+    /^UNKNOWN: Pacemaker does not run on this node, .*maintenance\n/,
+  );
+  assert.match(outputOf('h2 status --here'), /run on the master:\s+gnt-ha status\n/);
+});
+
+it('a dry run of readmit lists the steps while the node is off, and while it boots', async () => {
+  const { outputOf } = await runPrinting('a-dry-run-lists-the-steps-for-a-node-that-is-not-up-yet');
+  const steps = 'Waiting for h2 to boot\nChecking h2, and setting it online\nMoving instances back to h2\n';
+  assert.match(outputOf('h1 readmit --dry-run --bring-back h2'), RegExp(`be:\nSwitching h2 on\n${steps}`));
+  assert.match(outputOf('h1 readmit --dry-run --bring-back h2', 1), RegExp(`be:\n${steps}`));
+});
+
+it('the report of a failed fencing points to a log, because gnt-ha check shows only the present', async () => {
+  const { log } = await runPrinting('a-report-says-who-confirmed-after-a-failed-fencing');
+  assert.match(log, /Attempts to fence h\d have failed\. For the cause, search Pacemaker's log/);
+});
+
+it('why names the node in its advice to recover, and the condition for it', async () => {
+  const { outputOf } = await runPrinting('in-observe-mode-why-names-the-node-to-recover');
+  assert.match(
+    outputOf('h1 why web1'),
+    /If h2 is off and stays off, run on another node:\s+gnt-ha recover h2$/,
+  );
+});
+
+it('status asks for nothing while a node returns from a plain reboot', async () => {
+  const { outputOf } = await runPrinting('status-is-calm-after-a-plain-reboot');
+  for (const run of [0, 1, 2]) assert.deepEqual(outputOf('h1 status', run).match(/GNH\d+/g), ['GNH391']);
+});
+
+it('status calls a manual master failover a move, and no dispute', async () => {
+  const { outputOf } = await runPrinting('status-is-calm-after-a-manual-master-failover');
+  assert.deepEqual(outputOf('h2 status').match(/GNH\d+/g), ['GNH391']);
+  assert.match(outputOf('h2 status'), /^master +the role is moving$/m);
+});

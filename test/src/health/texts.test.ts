@@ -46,7 +46,7 @@ it('an instance that a recovery is still starting is shown as a problem, unless 
       instances,
       problems: [{ code, text: '', instances: named }],
     }).map((shown) => shown.code);
-  assert.deepEqual(listCodes('GNH376'), ['GNH376', 'GNH433']);
+  assert.deepEqual(listCodes('GNH376'), ['GNH433', 'GNH376']);
   assert.deepEqual(listCodes('GNH303'), ['GNH303']);
   assert.deepEqual(listCodes('GNH404', ['web']), ['GNH404']);
 });

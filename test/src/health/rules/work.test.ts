@@ -5,13 +5,15 @@ import { describe, it } from 'node:test';
 import type { WorkTimes } from '../../../../src/health/rules/work.ts';
 import { listAllHealthProblems, listHealthProblemsForDisplay } from '../../../../src/health/texts.ts';
 import type { Problem } from '../../../../src/problems/problem.ts';
-import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
+import { MAINTENANCE_TAG, SHUTDOWN_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { IDLE_REPAIR_STATE } from '../../../../src/state/repair-state.ts';
 import { NOW, type SnapshotChanges } from '../../cluster/rules/small-snapshot.ts';
 import { clusterView, type Given, lineOf } from '../../monitoring/views.ts';
 
 const TIMES: WorkTimes = {
   ringAgeMs: 5_000,
+  delayAgeMs: Infinity,
+  masterNameAgeMs: Infinity,
   hasCorosyncQuorum: true,
   roleAgeMs: undefined,
   planned: undefined,
@@ -44,8 +46,15 @@ describe('the fencing of a lost node', () => {
     );
   });
 
-  it('gets its own problems when it is overdue', () => {
-    assert.equal(show(FENCING, { times: { ...TIMES, ringAgeMs: 120_000 } }), 'GNH303 GNH375');
+  it('gets its own problems when the device has not answered for 20 seconds', () => {
+    assert.equal(show(FENCING, { times: { ...TIMES, ringAgeMs: 19_000 } }), 'GNH391');
+    assert.equal(show(FENCING, { times: { ...TIMES, ringAgeMs: 20_000 } }), 'GNH303 GNH375');
+  });
+
+  it('gives the device its time after a delay, but not beyond two minutes', () => {
+    const times = { ...TIMES, delayAgeMs: 5_000 };
+    assert.equal(show(FENCING, { times: { ...times, ringAgeMs: 65_000 } }), 'GNH391');
+    assert.equal(show(FENCING, { times: { ...times, ringAgeMs: 120_000 } }), 'GNH303 GNH375');
   });
 
   it('gets its own problems when it has failed', () => {
@@ -53,7 +62,7 @@ describe('the fencing of a lost node', () => {
   });
 
   it('is not called on time while the job queue is drained', () => {
-    assert.equal(show({ ...FENCING, queueDrained: true }), 'GNH115 GNH303 GNH375');
+    assert.equal(show({ ...FENCING, queueDrained: true }), 'GNH303 GNH115 GNH375');
   });
 
   it('is not called on time while Corosync keeps forming new rings', () => {
@@ -81,7 +90,8 @@ describe('the fencing of a lost node', () => {
   ];
   for (const [title, problem] of unrelated) {
     it(`does not hide ${title}`, () => {
-      assert.equal(show(FENCING, { found: [problem] }), `${problem.code} GNH391`);
+      const shown = show(FENCING, { found: [problem] }).split(' ');
+      assert.deepEqual(new Set(shown), new Set([problem.code, 'GNH391']));
     });
   }
 
@@ -113,6 +123,36 @@ describe('a maintenance', () => {
   it('gets its remedy when a step is overdue', () => assert.equal(showAfter(600_000), 'GNH335 GNH375'));
 
   it('gets its remedy when its command has ended', () => assert.equal(showAfter(undefined), 'GNH335 GNH375'));
+});
+
+describe('a node that is back after a plain reboot', () => {
+  const found = [
+    { code: 'GNH335', node: 'b', text: 'x' },
+    { code: 'GNH435', instances: ['db'], text: 'x', sinceMs: NOW },
+  ] as const;
+  const showAfter = (ringAgeMs: number): string =>
+    show({ node: { tags: [MAINTENANCE_TAG, SHUTDOWN_TAG] } }, { found, times: { ...TIMES, ringAgeMs } });
+
+  it('is one problem while its mirrors connect', () => assert.equal(showAfter(119_000), 'GNH391'));
+
+  it('gets its remedies after two minutes', () => assert.equal(showAfter(120_000), 'GNH335 GNH435 GNH375'));
+});
+
+describe('a master that Ganeti has, and Pacemaker has not', () => {
+  const showAfter = (masterNameAgeMs: number, given: Given = {}): string =>
+    show(
+      {},
+      { mayFail: 1, roleHolders: ['b'], mastersAgree: false, times: { ...TIMES, masterNameAgeMs }, ...given },
+    );
+
+  it('is one problem until the monitors have had time to notice', () =>
+    assert.equal(showAfter(59_000), 'GNH391'));
+
+  it('is a dispute after a minute', () => assert.equal(showAfter(60_000), 'GNH109'));
+
+  it('is a dispute at once if the configuration has forked', () => {
+    assert.equal(showAfter(0, { found: [{ code: 'GNH109', node: 'b', text: 'x' }] }), 'GNH109 GNH109');
+  });
 });
 
 describe('a guest whose node does not answer, but is still a member', () => {
