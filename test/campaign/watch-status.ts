@@ -27,8 +27,14 @@ const SOON_MS = 300;
 /** The wait at other times. A look is expensive, so one must do for all changes of a monitor interval. */
 const LATER_MS = 25_000;
 
-/** The simulator derives each UUID from a counter of the host, which a look must not advance. */
-const READER_UUID = '00000000-0000-4000-8000-000000000000';
+/**
+ * Returns the UUIDs of one look. The simulator derives its own from a counter of the host, which a look must not
+ * advance. They must differ, because ConfD's answers are matched to their questions by them.
+ */
+function createUuidSource(): () => string {
+  let count = 0;
+  return () => `00000000-0000-4000-8000-${String(count++).padStart(12, '0')}`;
+}
 
 /** Returns the function that must get each line of the log. */
 export function watchStatus(watched: Watched): (text: string) => void {
@@ -84,7 +90,7 @@ function readStatus({ world, ganeti, pacemaker }: SimCluster, use: (look: Look) 
     // Not one of the host's own, so that the question changes no id in the log.
     pid: 1_000_000_000 + Math.floor(world.clock.now()),
     run: async (env) => {
-      const ownHost = { ...env.host, uuid: () => READER_UUID };
+      const ownHost = { ...env.host, uuid: createUuidSource() };
       const silent = { ...env, host: ownHost, log: () => {} };
       const observed = await observeStatus(silent);
       if (observed.kind !== 'ok') return;
