@@ -30,7 +30,8 @@ def stream_command(peer):
 def read_file(peer):
     path = peer.makefile().readline().rstrip("\n")
     try:
-        with open(path, "rb") as file:
+        # kernel-files.c is loaded here too. Without the prefix, it would ask this server again for a missing file.
+        with open(f"/.{path}", "rb") as file:
             answer = b"\0" + file.read(MAX_FILE_BYTES)
     except IsADirectoryError:
         answer = b"\0" + "\n".join(os.listdir(path)).encode()
