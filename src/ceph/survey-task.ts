@@ -3,15 +3,14 @@
 import * as v from 'valibot';
 import { observeClusterForCli } from '../cluster/observe.ts';
 import { findNodesWithState } from '../cluster/rules/snapshot.ts';
-import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
+import { type Attempt, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { type CephListing, listOsdsAndWatchers } from '../ganeti/ceph.ts';
+import { listOsdsAndWatchers } from '../ganeti/ceph.ts';
 import { sendHookRequest } from '../ganeti/hooks.ts';
 import { STRING_LIST_SCHEMA } from '../ganeti/luxi-table.ts';
 import { NODE_CHECK_HOOK_NAME } from '../ganeti/node-requirements.ts';
 import { listRbdDisks, type RbdDisk } from '../ganeti/shared-disks.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { readCorosyncRingFingerprint } from '../pacemaker/membership.ts';
 import type { RepairInputs } from '../repair/load.ts';
 import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import { findCephOwners } from './rules/owners.ts';
@@ -41,8 +40,6 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
   #disks: readonly RbdDisk[] = [];
   /** A text that changes when a guest starts or moves, as of the last repair pass and of the last survey. */
   readonly #guests = { now: '', surveyed: '' };
-  /** What Ceph had answered when all candidates last got the list. The same answer needs no new list. */
-  #distributed = '';
   #lastFailure = '';
 
   constructor(env: Env, isRecovering: () => boolean) {
@@ -67,7 +64,7 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
 
   async run(): Promise<boolean> {
     this.#guests.surveyed = this.#guests.now;
-    const result = await this.#survey(this.#disks);
+    const result = await renewCephOwners(this.#env, this.#disks);
 
     const message = result.kind === 'failed' ? result.message : '';
     if (message !== '' && message !== this.#lastFailure) {
@@ -76,43 +73,22 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
     this.#lastFailure = message;
     return result.kind === 'done';
   }
-
-  async #survey(disks: readonly RbdDisk[]): Promise<Attempt> {
-    const env = this.#env;
-    const listing = await listOsdsAndWatchers(env, disks);
-    if (listing.kind === 'failed') return listing;
-
-    const ssconf = readSsconf(env.files).value;
-    if (ssconf === undefined) return failure('ssconf cannot be read');
-
-    // A candidate that has rebooted or was just promoted has no copy.
-    const answer = JSON.stringify([
-      disks,
-      listing,
-      ssconf.masterCandidates,
-      readCorosyncRingFingerprint(env),
-    ]);
-    if (answer === this.#distributed) return DONE;
-
-    const result = await renewCephOwners(env, ssconf, disks, listing.value);
-    this.#distributed = result.kind === 'done' ? answer : '';
-    return result;
-  }
 }
 
 /**
- * Asks the nodes for their addresses, and stores the resulting list on each candidate.
+ * Asks Ceph for its listing and the nodes for their addresses, and stores the resulting list on each candidate.
  *
  * The order of the questions matters. A client in the listing that still exists is on a node which then
  * reports its address. And a node that is a member after both cannot have been fenced for its present outage
  * yet, so a later fencing ends everything that the list names for it.
  */
-async function renewCephOwners(
-  env: Env,
-  ssconf: Ssconf,
-  disks: readonly RbdDisk[],
-  listing: CephListing,
-): Promise<Attempt> {
+async function renewCephOwners(env: Env, disks: readonly RbdDisk[]): Promise<Attempt> {
+  const listing = await listOsdsAndWatchers(env, disks);
+  if (listing.kind === 'failed') return listing;
+
+  const ssconf = readSsconf(env.files).value;
+  if (ssconf === undefined) return failure('ssconf cannot be read');
+
   // A node that does not answer may share an address with another one.
   const online = ssconf.nodeList.filter((node) => !ssconf.offlineNodes.includes(node));
   const addresses = await askEachNode(env, ssconf, online, { kind: 'report-addresses' }, STRING_LIST_SCHEMA);
@@ -122,7 +98,7 @@ async function renewCephOwners(
   if (cluster.answer.kind !== 'ok') return failure(cluster.answer.message);
 
   const members = findNodesWithState(cluster, 'member');
-  const current = findCephOwners({ disks, listing, addresses: addresses.value, members });
+  const current = findCephOwners({ disks, listing: listing.value, addresses: addresses.value, members });
 
   // A node that has just died keeps its entry until Ceph has been told.
   const absent = readCephOwners(env).filter(

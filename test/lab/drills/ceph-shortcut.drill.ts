@@ -126,12 +126,12 @@ async function migrateUntilListed(lab: Lab, source: string, target: string): Pro
   const master = await masterOf(lab);
   const readListTime = async () => (await lab.exec(master, ['stat', '-c', '%y', CEPH_OWNERS_FILE])).stdout;
   await runStep(lab, master, 'gnt-cluster modify --hypervisor-parameters=kvm:migration_bandwidth=1');
-  const before = await readListTime();
 
   await migrateByHand(lab, master, 'mover', target);
   await waitForTransfer(lab, source);
+  const before = await readListTime();
 
-  // A change of the configuration makes the daemon ask Ceph, and it writes the list if the answer is new.
+  // A change of the configuration makes the daemon renew the list.
   await runStep(lab, master, `gnt-cluster add-tags from-${source}`);
   await lab.waitFor('a new list of clients', async () => (await readListTime()) !== before, 70_000);
   await waitForTransfer(lab, source, 5_000);
