@@ -88,7 +88,10 @@ function printWhatStays({ facts, io: { print } }: SetupContext): void {
   }
 
   for (const { name } of facts.nodes.filter((node) => node.isInMaintenance)) {
-    const remedy = advise('First run', shell`gnt-ha readmit ${name}`);
-    print(`${formatWithRemedy(`${name} is in maintenance, and would stay drained`, remedy)}\n`);
+    const remedy = [
+      ...advise('To return it to service before the undo', shell`gnt-ha readmit ${name}`),
+      ...advise('Afterwards', shell`gnt-node modify --drained=no ${name}`),
+    ];
+    print(`${formatWithRemedy(`${name} is in maintenance, and stays drained`, remedy)}\n`);
   }
 }

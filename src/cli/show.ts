@@ -17,18 +17,13 @@ import { runGntHaOnMaster } from './shared.ts';
 /** The Nagios exit code UNKNOWN, used when the health cannot be determined and after a usage error. */
 export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
 
-/**
- * Whether a command should be forwarded to the master. A master that is gone is not asked, because ssh would hang.
- * A node without Pacemaker, as during its maintenance, asks anyway, because it knows nothing itself.
- */
+/** Whether a command should be forwarded to the master. A master that is gone is not asked, because ssh would hang. */
 export function canForwardToMaster({
   snapshot: { onMaster, cluster, ssconf },
   found,
-  isSetUp,
 }: ClusterStatus): boolean {
   const isSimulated = found.some(({ code }) => code === Reason.simulated);
-  const isOutside = isSetUp && cluster.answer.kind === 'unavailable' && cluster.answer.isStopped === true;
-  return !onMaster && !isSimulated && (isOutside || findNodeState(cluster, ssconf.masterNode) === 'member');
+  return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
 }
 
 /**

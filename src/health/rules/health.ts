@@ -345,7 +345,7 @@ export function markMasterUnreachable(health: ClusterHealth, master: string): Cl
 
   const text = `The master ${master} cannot be reached with ssh, so the instances are not known.`;
   const remedy = advise(
-    'If it has just failed, Pacemaker notices that within seconds. Otherwise run',
+    'Only master candidates may log in there. If it has just failed, Pacemaker notices that within seconds. Otherwise run',
     'gnt-ha status',
     RUN_ON_MASTER,
   );

@@ -346,9 +346,8 @@ function listElectionSteps({ plan, times }: Facts): readonly Step[] {
 }
 
 function findRecoveryStep(state: ClusterNode, facts: Facts): Step | undefined {
-  if (state.state === 'member') {
-    return findStepOfRejoinedNode(state, facts) ?? findStepOfRebootedNode(state, facts);
-  }
+  if (state.state === 'member') return findStepOfRejoinedNode(state, facts) ?? findRebootStep(state, facts);
+  if (state.state === 'left') return findPowerOnStep(state, facts) ?? findRebootStep(state, facts);
   if (state.state === 'fenced') return findStepOfFencedNode(state, facts) ?? findPowerOnStep(state, facts);
   return findFencingStep(state, facts) ?? findPowerOnStep(state, facts);
 }
@@ -461,25 +460,38 @@ function findStepOfRejoinedNode(state: ClusterNode, facts: Facts): Step | undefi
 
 /**
  * Returns the step of a node whose shutdown has begun a maintenance, which the daemon ends after the boot.
- * Scenario: `status-is-calm-after-a-plain-reboot`.
+ * Scenario: `status-is-calm-during-a-plain-reboot`.
  */
-function findStepOfRebootedNode(state: ClusterNode, { snapshot, times }: Facts): Step | undefined {
+function findRebootStep(state: ClusterNode, facts: Facts): Step | undefined {
+  const { snapshot, times } = facts;
   const { node } = state;
   const entry = snapshot.ganeti?.nodes.find(({ name }) => name === node);
-  const isBack = entry?.tags.includes(SHUTDOWN_TAG) && !entry.offline && !isRebootingOrPoweringOff(state);
-  if (!isBack || times.ringAgeMs >= LIMIT_MS.step) return undefined;
+  if (!entry?.tags.includes(SHUTDOWN_TAG) || entry.offline) return undefined;
 
-  // Its mirrors have been behind since the shutdown, which was a boot earlier.
-  const text = `${node} is back after its shutdown, and is returning to service`;
-  return { node, ageMs: times.ringAgeMs + BOOT_GRACE_MS, text, isPlanned: true };
+  // The node has last been drained or undrained, or has left or joined.
+  const stepAgeMs = Math.min(times.ringAgeMs, Math.abs(snapshot.nowMs - (entry.changedMs ?? 0)));
+  const isAway = state.state === 'left';
+  const limitMs = isAway ? LIMIT_MS.long : LIMIT_MS[hasRunningJob(facts) ? 'jobs' : 'step'];
+  if (stepAgeMs >= limitMs) return undefined;
+
+  let step = 'is back after its shutdown, and is returning to service';
+  if (isRebootingOrPoweringOff(state)) step = 'is shutting down, and its instances are leaving it';
+  if (isAway) step = 'has shut down, and returns to service after its boot';
+
+  // Its mirrors have been behind since the shutdown, which may have been a boot earlier.
+  const explains = isRoleNew(facts) ? OF_HANDOVER : [];
+  return { node, ageMs: stepAgeMs + BOOT_GRACE_MS, text: `${node} ${step}`, explains, isPlanned: true };
+}
+
+function hasRunningJob({ snapshot }: Facts): boolean {
+  const jobs = snapshot.ganeti?.jobs ?? [];
+  return jobs.some(({ source, status }) => isGanetiHaJobSource(source) && status === 'running');
 }
 
 function listPlannedSteps(planned: PlannedWork, facts: Facts): readonly Step[] {
   const { snapshot } = facts;
-  const hasJob = snapshot.ganeti?.jobs.some(
-    ({ source, status }) => isGanetiHaJobSource(source) && status === 'running',
-  );
-  if (Math.abs(snapshot.nowMs - planned.stepMs) >= (hasJob ? LIMIT_MS.jobs : LIMIT_MS.long)) return [];
+  const limitMs = LIMIT_MS[hasRunningJob(facts) ? 'jobs' : 'long'];
+  if (Math.abs(snapshot.nowMs - planned.stepMs) >= limitMs) return [];
 
   const ageMs = Math.abs(snapshot.nowMs - planned.beganMs);
   if (planned.command === 'switchover') {

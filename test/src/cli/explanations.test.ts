@@ -159,7 +159,7 @@ it('status stops saying that nothing needs to be done before a hanging fence dev
 
 it('status on a node in maintenance says why Pacemaker may be stopped, and counts no nodes', async () => {
   const { outputOf } = await runPrinting('status-on-a-node-in-maintenance-points-to-the-master');
-  assert.match(outputOf('h2 status'), /The master h1 cannot be reached with ssh/);
+  assert.equal(outputOf('h2 status'), outputOf('h2 status --here'));
   assert.match(
     outputOf('h2 status --here'),
     /^UNKNOWN: Pacemaker does not run on this node, .*maintenance\n/,
@@ -187,9 +187,11 @@ it('why names the node in its advice to recover, and the condition for it', asyn
   );
 });
 
-it('status asks for nothing while a node returns from a plain reboot', async () => {
-  const { outputOf } = await runPrinting('status-is-calm-after-a-plain-reboot');
-  for (const run of [0, 1, 2]) assert.deepEqual(outputOf('h1 status', run).match(/GNH\d+/g), ['GNH391']);
+it('status asks for nothing during a plain reboot', async () => {
+  const { outputOf } = await runPrinting('status-is-calm-during-a-plain-reboot');
+  for (const run of [0, 1, 2, 3, 4]) {
+    assert.deepEqual(outputOf('h1 status', run).match(/GNH\d+/g), ['GNH391']);
+  }
 });
 
 it('status calls a manual master failover a move, and no dispute', async () => {
