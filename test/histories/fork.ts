@@ -8,7 +8,7 @@ import { execFileSync } from 'node:child_process';
 import { fstatSync, mkdtempSync, openSync, readlinkSync, readSync, rmSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { deserialize, serialize, setFlagsFromString } from 'node:v8';
 
 /** Only the first flag is required. The others keep each copy from repeating compilations and full garbage collections. */
@@ -26,21 +26,28 @@ const NODE_FLAGS = [
 /** Runs `work` in a copy of this process and returns its result. Whatever else it changes in memory is discarded. */
 export type InCopy = <Result>(work: () => Promise<Result>) => Promise<Result>;
 
-/** Starts this program again with the flags that copies need, unless it has them. */
+let forkAndWait: () => number | undefined;
+
+/** Starts this program again with the flags that copies need, and with fork.c preloaded. The second call loads it. */
 export function restartForCopies(): void {
-  if (NODE_FLAGS.every((flag) => process.execArgv.includes(flag))) return;
+  const preloaded = process.env.LD_PRELOAD;
+  if (preloaded?.endsWith('/fork.node')) {
+    forkAndWait = createRequire(import.meta.url)(preloaded);
+    delete process.env.LD_PRELOAD;
+    rmSync(dirname(preloaded), { recursive: true });
+    return;
+  }
 
   process.execve?.(
     process.execPath,
     [process.execPath, ...NODE_FLAGS, ...process.execArgv, ...process.argv.slice(1)],
-    process.env,
+    { ...process.env, LD_PRELOAD: compileAddon() },
   );
 }
 
-/** Compiles fork.c, and returns the function that makes copies. */
+/** Returns the function that makes copies. `restartForCopies` must have been called. */
 export function prepareCopies(): InCopy {
   const folder = mkdtempSync(join(tmpdir(), 'histories-'));
-  const forkAndWait = compileAddon(join(folder, 'fork.node'));
   // Each parent waits for its child, so one file serves all. It is only overwritten, because freeing blocks can be slow.
   const answers = openSync(join(folder, 'answers'), 'w+');
   rmSync(folder, { recursive: true });
@@ -55,7 +62,9 @@ export function prepareCopies(): InCopy {
   };
 }
 
-function compileAddon(addon: string): () => number | undefined {
+/** Compiles fork.c into a new folder, and returns the path of the result. */
+function compileAddon(): string {
+  const addon = join(mkdtempSync(join(tmpdir(), 'histories-')), 'fork.node');
   const headers = join(process.execPath, '../../include/node');
   try {
     execFileSync('gcc', [
@@ -70,7 +79,7 @@ function compileAddon(addon: string): () => number | undefined {
   } catch (cause) {
     throw new Error('fork.c was not compiled, so no history was run. Install gcc and libc6-dev.', { cause });
   }
-  return createRequire(import.meta.url)(addon);
+  return addon;
 }
 
 async function answerAndDie(work: () => Promise<unknown>, answers: number): Promise<void> {
