@@ -85,11 +85,11 @@ describe('a child of the storage probe', () => {
   /** Runs the Python code `patch` in the probe's module, and then the probe. Returns its answers. */
   function runPatched(patch: string, request: object): unknown {
     const locks = mkdtempSync(join(tmpdir(), 'storage-probe-'));
-    const program = `import sys; __name__ = "probe"; exec(open(sys.argv[1]).read()); ${patch}; main()`;
+    const program = `import sys; __name__ = "probe"; __file__ = sys.argv[1]; exec(open(__file__).read()); ${patch}; main()`;
     const input = JSON.stringify({ seconds: 20, locks, ...request });
 
     try {
-      return JSON.parse(execFileSync('python3', ['-c', program, PROBE, locks], { input, encoding: 'utf8' }));
+      return JSON.parse(execFileSync('python3', ['-Bc', program, PROBE, locks], { input, encoding: 'utf8' }));
     } finally {
       rmSync(locks, { recursive: true });
     }
