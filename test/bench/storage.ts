@@ -194,7 +194,7 @@ async function waitForStorage(lab: Lab, storage: Storage): Promise<number> {
   return Number(stdout);
 }
 
-/** Returns when Ganeti began to execute the last start that has not failed. */
+/** Returns when Ganeti began to execute the first start that has not failed. */
 async function findBeginningOfStart(lab: Lab): Promise<number | undefined> {
   const opcodes = ['OP_INSTANCE_STARTUP', 'OP_INSTANCE_FAILOVER'];
   const jobs = await readJobs(lab, 'h1', ...opcodes);
@@ -203,5 +203,5 @@ async function findBeginningOfStart(lab: Lab): Promise<number | undefined> {
     .flatMap(({ ops }) => ops)
     .filter(({ input, status }) => opcodes.includes(input.OP_ID ?? '') && status !== 'error')
     .flatMap(({ exec_timestamp: began }) => (began === null ? [] : [toSeconds(began)]));
-  return times.length === 0 ? undefined : Math.max(...times);
+  return times.length === 0 ? undefined : Math.min(...times);
 }
