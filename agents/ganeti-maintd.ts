@@ -18,7 +18,7 @@ import { MAINTD_LOG_FILE, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { createRealEnv, createRealFiles, openForAppend, resolveTestRoot } from '../src/env/real.ts';
 import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
 import type { StatusCache } from '../src/health/observe.ts';
-import { hideCaDirectoryFromJobs } from '../src/master/ca-directory.ts';
+import { createCaDirectoryHider } from '../src/master/ca-directory.ts';
 import type { MaintdStatusApiData } from '../src/monitoring/daemon-view.ts';
 import { listAllowedClients } from '../src/monitoring/http-clients.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
@@ -55,7 +55,10 @@ async function runInForeground(options: MaintdOptions): Promise<number> {
   setFlagsFromString(LOW_MEMORY_V8_FLAGS);
   const env = createRealEnv(process.env, createLog(options));
   const port = options.port ?? (await lookUpPort(env));
-  await hideCaDirectoryFromJobs(env);
+
+  // The first call precedes the jobs of a new master. A later one follows the end of observe mode.
+  const hideCaDirectory = createCaDirectoryHider(env);
+  hideCaDirectory();
 
   const { runMaintenanceDaemon } = await import('../src/daemon/daemon.ts');
   const { createStatusCache } = await import('../src/health/observe.ts');
@@ -65,6 +68,7 @@ async function runInForeground(options: MaintdOptions): Promise<number> {
   const http = createHttp(env, sharedStatus, () => lastView);
   const publish = (view: MaintdStatusApiData): void => {
     lastView = view;
+    hideCaDirectory();
 
     // Leave the HTTP server as it is while ssconf is unreadable. A cluster tag may have disabled the server,
     // and falling back to the defaults would open its port again.

@@ -3,11 +3,25 @@
 import type { Env } from '../env/env.ts';
 import { CA_DIRECTORY } from '../env/paths.ts';
 import { runTool } from '../env/tools.ts';
+import { readClusterTags } from '../ganeti/ssconf.ts';
+import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 
 /** The tmpfiles.d(5) line for an ACL entry with which Ganeti's user can open the certificates, but not list them. */
 const CA_DIRECTORY_RULE = `a+ ${CA_DIRECTORY} - - - - user:gnt-masterd:--x\n`;
 
 const TIMEOUT_MS = 2_000;
+
+/** Returns a function that hides the directory in the background, at its first call outside observe mode. */
+export function createCaDirectoryHider(env: Env): () => void {
+  let hasTried = false;
+
+  return () => {
+    if (hasTried || isObserveOnly(readClusterTags(env.files))) return;
+
+    hasTried = true;
+    void hideCaDirectoryFromJobs(env);
+  };
+}
 
 /**
  * Forbids the user of luxid, wconfd and the jobs to list the directory of public CA certificates. This takes effect
@@ -18,7 +32,7 @@ const TIMEOUT_MS = 2_000;
  * eighths of the caller's CPU time, and a failover makes dozens of calls. Other TLS clients of this user, such as a
  * job that asks for the size of an OS image, open the bundle or a certificate by name, and are not affected.
  */
-export async function hideCaDirectoryFromJobs(env: Env): Promise<void> {
+async function hideCaDirectoryFromJobs(env: Env): Promise<void> {
   const ran = await runTool(env, ['systemd-tmpfiles', '--create', '-'], TIMEOUT_MS, {
     input: CA_DIRECTORY_RULE,
   });

@@ -37,6 +37,10 @@ const SCRIPT = `
   set -e
   ip link set lo up
   runuser -u gnt-masterd -- python3 -c "$1"
+  echo ocf:observe-only >/var/lib/ganeti/ssconf_cluster_tags
+  /usr/lib/ganeti-ha/ganeti-ha ganeti-maintd -f >&2 || true
+  runuser -u gnt-masterd -- python3 -c "$1"
+  rm /var/lib/ganeti/ssconf_cluster_tags
   /usr/lib/ganeti-ha/ganeti-ha ganeti-maintd -f >&2 || true
   runuser -u gnt-masterd -- python3 -c "$1"
   runuser -u nobody -- python3 -c "$1"
@@ -45,6 +49,7 @@ const SCRIPT = `
 
 describe('the directory of public CA certificates', { skip: needsRoot }, () => {
   let original: LoadedCertificates;
+  let whileObserving: LoadedCertificates;
   let ofGaneti: LoadedCertificates;
   let ofOthers: LoadedCertificates;
   let afterRemoval: LoadedCertificates;
@@ -52,12 +57,17 @@ describe('the directory of public CA certificates', { skip: needsRoot }, () => {
   before(async () => {
     const argv = ['unshare', '--net', 'bash', '-c', SCRIPT, 'test', PRINT_LOADED];
     const { stdout } = await runInLayer(argv, { agents: true, timeoutMs: 120_000 });
-    [original, ofGaneti, ofOthers, afterRemoval] = JSON.parse(`[${stdout.trim().replaceAll('\n', ',')}]`);
+    const printed = stdout.trim().replaceAll('\n', ',');
+    [original, whileObserving, ofGaneti, ofOthers, afterRemoval] = JSON.parse(`[${printed}]`);
   });
 
   it("is loaded for each connection of Ganeti's user until the maintenance daemon has started", () => {
     assert.ok(original.curl > 0);
     assert.equal(ofGaneti.curl, 0);
+  });
+
+  it('stays as it was in observe mode', () => {
+    assert.deepEqual(whileObserving, original);
   });
 
   it('still lets a job verify a public server', () => {

@@ -46,7 +46,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       '/etc/default/ganeti',
     ],
     [
-      'The maintenance daemon adds the ACL entry `user:gnt-masterd:--x` when it starts on a node. Ganeti can still open each certificate, but no longer loads all of them for each call to a node, which took most of the CPU time of a job. When you remove the package, the entry becomes `r-x`.',
+      'The maintenance daemon adds the ACL entry `user:gnt-masterd:--x` on the master, except in observe mode. Ganeti can still open each certificate, but no longer loads all of them for each call to a node, which took most of the CPU time of a job. When you remove the package, the entry becomes `r-x`.',
       paths.CA_DIRECTORY,
     ],
     [
