@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { GANETI_RUN_DIR } from '../env/paths.ts';
+import { NODED_PID_FILE, SCRIPTS_DIR } from '../env/paths.ts';
 import { parseAs, parseJson, toAsciiJson } from './json.ts';
 import type { RbdDisk } from './shared-disks.ts';
 import { describeCrash } from './storage-probe.ts';
@@ -54,9 +54,9 @@ export async function runCephShortcut<Answer>(
 ): Promise<Result<Answer>> {
   const outcome = await env.run({
     program: 'ceph-shortcut',
-    directory: '/usr/share/ganeti-ha',
+    directory: SCRIPTS_DIR,
     args: [action],
-    input: toAsciiJson({ ...request, nodedPidFile: `${GANETI_RUN_DIR}/ganeti-noded.pid` }),
+    input: toAsciiJson({ ...request, nodedPidFile: NODED_PID_FILE }),
     timeoutMs: TIMEOUT_MS,
   });
 

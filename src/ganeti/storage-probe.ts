@@ -3,7 +3,7 @@
 
 import * as v from 'valibot';
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { GANETI_RUN_DIR, STORAGE_PROBE_LOCKS_DIR } from '../env/paths.ts';
+import { NODED_PID_FILE, SCRIPTS_DIR, STORAGE_PROBE_LOCKS_DIR } from '../env/paths.ts';
 import { describeCommandFailure } from '../env/tools.ts';
 import { parseAs, parseJson, toAsciiJson } from './json.ts';
 import { quoteLog } from './start-errors.ts';
@@ -91,7 +91,7 @@ export async function probeCephPools(
   env: Env,
   pools: readonly string[],
 ): Promise<StorageProbeOutput<CephPoolReport>> {
-  const request = { pools, nodedPidFile: `${GANETI_RUN_DIR}/ganeti-noded.pid` };
+  const request = { pools, nodedPidFile: NODED_PID_FILE };
   return await runProbe(env, { request, subjects: pools, waitMs: CEPH_WAIT_MS }, CEPH_POOL_REPORT_SCHEMA);
 }
 
@@ -131,7 +131,7 @@ async function runProbe<Answer>(
 
   const outcome = await env.run({
     program: 'storage-probe',
-    directory: '/usr/share/ganeti-ha',
+    directory: SCRIPTS_DIR,
     args: [],
     input: toAsciiJson({ ...request, seconds: waitMs / 1_000, locks: STORAGE_PROBE_LOCKS_DIR }),
     timeoutMs: waitMs + START_MS,

@@ -1,5 +1,6 @@
 // Plans the steps that give each member the TLS key for the quorum device, and start corosync-qdevice.
 
+import { SCRIPTS_DIR } from '../../env/paths.ts';
 import { listSectionsNamed, parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import type { DaemonReconfigurationPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { findMasterHostReport, planCommandOnNodes, planCopyToNodes } from './remote.ts';
@@ -23,7 +24,7 @@ export const QDEVICE_KEY_FILES = ['pwdfile.txt', 'pkcs11.txt', 'key4.db', 'cert9
   (name) => `${NSS_DATABASE_DIR}/${name}`,
 );
 
-const MAKE_KEY = { directory: '/usr/share/ganeti-ha', program: 'qdevice-certificate' };
+const MAKE_KEY = { directory: SCRIPTS_DIR, program: 'qdevice-certificate' };
 
 /** Returns a message if the new corosync.conf has a quorum device and a member lacks the client package. */
 export function findQdeviceObstacle(members: readonly SetupNode[], conf: string): string | undefined {
