@@ -16,6 +16,15 @@ import { readCephOwners, writeCephOwners } from './store.ts';
 const NOTHING: Result<readonly string[]> = { kind: 'ok', value: [] };
 
 /**
+ * How long the task waits after it has learned of a fencing, which is about nine seconds after a death.
+ *
+ * Ceph's leading monitor misses a dead monitor after at most 13 s, and can change nothing until it has held an
+ * election. Each command is a write to its audit log, and such a write makes it wait another ten seconds for
+ * the dead monitor (Paxos::propose_pending). An earlier command would therefore take effect later.
+ */
+const DELAY_MS = 4_000;
+
+/**
  * Marks the OSDs of a fenced node down, and blocklists its clients. Nothing waits for this task, and it makes
  * one attempt, because Ceph reaches the same state by itself within a minute.
  * Scenario: `ceph-is-told-of-a-fenced-node`.
@@ -50,6 +59,8 @@ export class CephShortcutTask implements PeriodicTask<RepairInputs> {
     const owner = readCephOwners(env).find((entry) => entry.node === node);
     const ssconf = readSsconf(env.files).value;
     if (owner === undefined || ssconf === undefined) return true;
+
+    await env.clock.sleep(DELAY_MS);
 
     // The node's state is read after the list, because the node may have returned since the repair pass.
     // Scenario: `ceph-is-not-told-of-a-fenced-node-that-answers`.

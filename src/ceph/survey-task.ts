@@ -52,7 +52,7 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
     if (pass.kind !== 'ok' || config === undefined) return;
 
     const running = pass.value.facts.instances.filter(({ observed }) => observed.state.kind === 'running');
-    this.#disks = pass.value.membership.cluster === undefined ? [] : listRbdDisks(config);
+    this.#disks = isEachNodeMemberOrOffline(this.#env, pass.value) ? listRbdDisks(config) : [];
     this.#guests.now = `${config.serial} ${running.length}`;
   }
 
@@ -73,6 +73,14 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
     this.#lastFailure = message;
     return result.kind === 'done';
   }
+}
+
+/** A survey right after a death would fail, and could delay Ceph's election: see `DELAY_MS` of the shortcut. */
+function isEachNodeMemberOrOffline({ files }: Env, { membership }: RepairInputs): boolean {
+  const ssconf = readSsconf(files).value;
+  const isSettled = (node: string): boolean =>
+    membership.states.get(node)?.state === 'member' || ssconf?.offlineNodes.includes(node) === true;
+  return ssconf?.nodeList.every(isSettled) === true;
 }
 
 /**

@@ -23,6 +23,14 @@ function survey(cluster: IdleCluster): Promise<boolean> {
   });
 }
 
+function isSurveyDue(cluster: IdleCluster): Promise<boolean> {
+  return cluster.on('h1', async (env) => {
+    const task = new CephSurveyTask(env, () => false);
+    task.follow(await runRepairPass({ env, trigger: 'maintd', isUnattended: true }));
+    return task.isDue({ sinceStartMs: Infinity, sinceEndMs: Infinity, tookMs: 0, isRunning: false });
+  });
+}
+
 /** Lets h1 remember what it sees, as its node agent would. Only an observed fencing counts as proof. */
 function observeAsAgent(cluster: IdleCluster) {
   const ganetiNodes = ['h1.lab.test', 'h2.lab.test', H3];
@@ -56,6 +64,15 @@ describe('the list of OSDs and clients', () => {
 
     assert.equal(await survey(cluster), false);
     assert.equal(await listClientsOfH3(cluster), undefined);
+  });
+
+  it('is not renewed right after a death, while Ceph may have to elect a monitor', async () => {
+    const cluster = await openCluster();
+    assert.equal(await isSurveyDue(cluster), true);
+
+    cluster.command('power-off h3');
+    await cluster.pass(8);
+    assert.equal(await isSurveyDue(cluster), false);
   });
 
   it('has no client whose address another node reports as that of its kernel, as behind a NAT', async () => {
