@@ -47,13 +47,13 @@ const CLUSTERS: Readonly<Record<string, Cluster>> = {
     title: '5 instances on shared storage, 3 nodes',
     lab: { hosts: 3 },
     fill: (lab) => addInstances(lab, onVictim(5, 'sharedfile')),
-    goals: {},
+    goals: { last: 1 },
   },
   shared: {
     title: '40 of 240 instances on shared storage, 6 nodes',
     lab: { hosts: 6 },
     fill: (lab) => fillWithInstances(lab, 240),
-    goals: { last: 0.8, copies: 1.3 },
+    goals: { last: 0.65, copies: 1.3 },
   },
   drbd: {
     title: '20 instances on DRBD, 3 nodes',
