@@ -39,7 +39,7 @@ function readBenchmarkRow(title: string): readonly string[] {
 it('the figures in the README are those of the benchmarks', () => {
   const [shared, sharedOnMaster] = readBenchmarkRow('power cut -> guest on shared storage answers');
   const [drbd] = readBenchmarkRow('power cut -> guest on DRBD answers');
-  const [ceph, nfs] = readBenchmarkRow('power cut -> the last guest writes');
+  const [ceph, , nfs] = readBenchmarkRow('power cut -> the last guest writes');
 
   assert.deepEqual(README.match(FIGURE), [shared, sharedOnMaster, drbd, ceph, nfs]);
 });
