@@ -114,6 +114,7 @@ const GROUPS: Readonly<Record<string, readonly Row[]>> = {
       'Ends the jobs of a node after `daemon-util stop-master`. In a master failover, it runs `ensure-dirs` only once, and waits up to ten seconds for the new ssconf.',
       paths.DAEMON_UTIL_HOOK_PATH,
     ],
+    ['The scripts that the programs of ganeti-ha start.', paths.SCRIPTS_DIR],
     ['The hook programs.', paths.SHIPPED_HOOKS_DIR],
     [
       'A wrapper that `drbdsetup` calls. In an armed cluster it keeps the fencing policy on each disk, and retries a refused promotion once the mirror has connected.',
