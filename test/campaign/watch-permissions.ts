@@ -14,8 +14,8 @@ import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.
 import type { Effect, SimHost } from '../simulator/world/world.ts';
 import { isPaused } from './overrides-truth.ts';
 
-/** Nothing forbids the unconditional rows, and the simulator cannot run `gnt-ha setup`. */
-export type WatchedAction = Exclude<PermissionTableAction, UnconditionalAction | 'set-up'>;
+/** Nothing forbids the unconditional rows, and the simulator runs neither setup nor the daemon's entry point. */
+export type WatchedAction = Exclude<PermissionTableAction, UnconditionalAction | 'set-up' | 'speed-up-jobs'>;
 
 /** Each is matched with `KIND TEXT` of an effect, or with `log TEXT` of a line that the simulator has logged. */
 const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {

@@ -64,8 +64,6 @@ describe('outside src/permissions and the changes folders', () => {
       'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
       // They start our own programs, reload our unit files, or deliver our messages.
       'agents/ganeti-hook master/maintd master/no-voting notify/deliver ocf/log setup/hook shunning/drop-ins',
-      // It only keeps Ganeti from reading files that it does not need.
-      'master/ca-directory',
       // They act for Pacemaker's fencer, or for the master, which has asked the table.
       'fencing/oob-program ganeti/ceph incidents/node-hook shunning/lists',
       // It asks the table before each step.

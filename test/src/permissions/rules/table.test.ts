@@ -352,6 +352,6 @@ it('a replaced master may do only what does not rest on its configuration', () =
   assert.deepEqual(
     listAllowed('automatic'),
     `fence fence-missing power-cycle drain-queue take-master-role control-master-daemons go-down restart-daemon
-    block-dead-node fence-lost refuse-job control-drbd`.split(/\s+/),
+    speed-up-jobs block-dead-node fence-lost refuse-job control-drbd`.split(/\s+/),
   );
 });

@@ -3,20 +3,20 @@
 import type { Env } from '../env/env.ts';
 import { CA_DIRECTORY } from '../env/paths.ts';
 import { runTool } from '../env/tools.ts';
-import { readClusterTags } from '../ganeti/ssconf.ts';
-import { isObserveOnly } from '../permissions/rules/observe-only.ts';
+import { readPermissionContextFromTags } from './guard.ts';
+import { isAllowed } from './rules/table.ts';
 
 /** The tmpfiles.d(5) line for an ACL entry with which Ganeti's user can open the certificates, but not list them. */
 const CA_DIRECTORY_RULE = `a+ ${CA_DIRECTORY} - - - - user:gnt-masterd:--x\n`;
 
 const TIMEOUT_MS = 2_000;
 
-/** Returns a function that hides the directory in the background, at its first call outside observe mode. */
+/** Returns a function that hides the directory in the background, at the first call at which that is allowed. */
 export function createCaDirectoryHider(env: Env): () => void {
   let hasTried = false;
 
   return () => {
-    if (hasTried || isObserveOnly(readClusterTags(env.files))) return;
+    if (hasTried || !isAllowed(readPermissionContextFromTags(env), 'speed-up-jobs')) return;
 
     hasTried = true;
     void hideCaDirectoryFromJobs(env);
