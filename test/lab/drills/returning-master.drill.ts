@@ -24,13 +24,16 @@ import {
   type ExpectedOutcome,
   fencingsSince,
   type HistoryMark,
-  hasResults,
   markNow,
   readEventLogsSince,
+  resultsSince,
 } from './invariants.ts';
 import { assertNotified, waitForNotification } from './pass-trigger.ts';
 
 const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
+
+/** How late the lab may notice a change of a file. */
+const WATCH_DELAY_MS = 300;
 
 drill('an old master with stale files is updated and can take the role again', async (scene) => {
   const { lab, mark, check } = scene;
@@ -104,8 +107,7 @@ async function waitForSuccessor(lab: Lab, old: string): Promise<string> {
  * Checks each step: the probe on the old master, the event log and the job of the new master, and the updated file.
  */
 async function waitUntilHealed(lab: Lab, bootMark: HistoryMark, old: string, master: string): Promise<void> {
-  const probe = { resource: 'ganeti-master', action: 'probe', code: 7, reason: 'GNH109' };
-  assert.ok(hasResults(lab, bootMark, old, [probe]), 'the probe said why this node is not master');
+  assertProbeDeniedRole(lab, bootMark, old, master);
   const submitted = await lab.waitFor(
     'redist-conf, submitted by the pass on the real master',
     () => readEventLogsSince(lab, bootMark).find(({ event }) => event === 'redist-submitted'),
@@ -125,6 +127,25 @@ async function waitUntilHealed(lab: Lab, bootMark: HistoryMark, old: string, mas
     },
     60_000,
   );
+}
+
+/**
+ * The probe on the old master must report "not running", and give the reason while its ssconf is stale. Pacemaker
+ * probes both agents at once, so the file may already have been corrected.
+ */
+function assertProbeDeniedRole(lab: Lab, bootMark: HistoryMark, old: string, master: string): void {
+  const probe = resultsSince(lab, bootMark, old).find(
+    ({ resource, action }) => resource === 'ganeti-master' && action === 'probe',
+  );
+  assert.equal(probe?.code, 7);
+
+  const corrected = firstEvent(
+    readTimeline(lab),
+    bootMark.since,
+    ({ host, event, value }) => host === old && event === 'master_node' && value === fullName(master),
+  );
+  const wasCorrected = corrected !== undefined && corrected.t * 1_000 <= probe.at + WATCH_DELAY_MS;
+  assert.ok(probe.reason === 'GNH109' || wasCorrected, 'the probe said why this node is not master');
 }
 
 async function hasRapi(lab: Lab, host: string): Promise<boolean> {
