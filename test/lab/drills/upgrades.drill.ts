@@ -14,6 +14,7 @@ import {
   SETUP_YAML_FILE,
 } from '../../../src/env/paths.ts';
 import type { FailureReport } from '../../../src/report/rules/report.ts';
+import { listNodesRunning } from '../configure.ts';
 import {
   addGuests,
   assertNothingLost,
@@ -290,6 +291,10 @@ step('the primary node dies between two steps, and nothing is lost', async (clie
   // The BMC of a crashed host still says "on", so the administrator switches it off first.
   await run('h1', '/usr/local/sbin/lab-bmc off h3');
   await waitUntilSucceeds(lab, 'h1', 'gnt-ha recover --ignore-limit h3 && gnt-ha recover --dry-run h3');
+
+  // Pacemaker stopped the master role with the quorum, and starts it again only now.
+  const hasRole = async () => listNodesRunning(await lab.crmMon('h1'), 'ganeti-master').includes('h1');
+  await lab.waitFor('the master role on h1', hasRole, 90_000);
   assert.match(await run('h1', '! gnt-ha recover --yes h3 2>&1'), /db\S* needs your decision/);
   await assertOldCopyIsRefused(client);
   return { offlined: ['h3'], fenced: ['h3'], offlineNow: ['h4'] };
