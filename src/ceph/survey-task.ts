@@ -52,7 +52,7 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
     if (pass.kind !== 'ok' || config === undefined) return;
 
     const running = pass.value.facts.instances.filter(({ observed }) => observed.state.kind === 'running');
-    this.#disks = isEachNodeMemberOrOffline(this.#env, pass.value) ? listRbdDisks(config) : [];
+    this.#disks = hasNodeJustDied(pass.value) ? [] : listRbdDisks(config);
     this.#guests.now = `${config.serial} ${running.length}`;
   }
 
@@ -75,12 +75,15 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
   }
 }
 
-/** A survey right after a death would fail, and could delay Ceph's election: see `DELAY_MS` of the shortcut. */
-function isEachNodeMemberOrOffline({ files }: Env, { membership }: RepairInputs): boolean {
-  const ssconf = readSsconf(files).value;
-  const isSettled = (node: string): boolean =>
-    membership.states.get(node)?.state === 'member' || ssconf?.offlineNodes.includes(node) === true;
-  return ssconf?.nodeList.every(isSettled) === true;
+/**
+ * A survey right after a death would fail, and could delay Ceph's election: see `DELAY_MS` of the shortcut.
+ * `isRecovering` becomes true only after the first pass that shows the death.
+ */
+function hasNodeJustDied({ instancesSnapshot, membership }: RepairInputs): boolean {
+  return instancesSnapshot.cluster.nodes.some(({ name, offline }) => {
+    const state = membership.states.get(name)?.state;
+    return !offline && (state === 'lost' || state === 'fenced');
+  });
 }
 
 /**

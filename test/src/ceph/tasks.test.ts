@@ -44,10 +44,14 @@ async function listClientsOfH3(cluster: IdleCluster, host = 'h1') {
   return owners.find(({ node }) => node === H3)?.clients;
 }
 
+function listCephActions(cluster: IdleCluster): readonly string[] {
+  return cluster.effects('run').flatMap((text) => /ceph-shortcut (\S+)/.exec(text)?.[1] ?? []);
+}
+
 /** Runs the shortcut for h3, as if a repair pass had just found it fenced, and returns the actions on Ceph. */
 async function tellCeph(cluster: IdleCluster): Promise<readonly string[]> {
   await cluster.on('h1', (env) => new CephShortcutTask(env).run(H3));
-  return cluster.effects('run').flatMap((text) => /ceph-shortcut (\S+)/.exec(text)?.[1] ?? []);
+  return listCephActions(cluster);
 }
 
 describe('the list of OSDs and clients', () => {
@@ -75,6 +79,13 @@ describe('the list of OSDs and clients', () => {
     assert.equal(await isSurveyDue(cluster), false);
   });
 
+  it('is still renewed while the cluster software is stopped on a node', async () => {
+    const cluster = await openCluster();
+    cluster.command('stop-cluster h2');
+    await cluster.pass(30);
+    assert.equal(await isSurveyDue(cluster), true);
+  });
+
   it('has no client whose address another node reports as that of its kernel, as behind a NAT', async () => {
     const cluster = await openCluster();
     cluster.host('h2').disk.put('/sys/bus/rbd/devices/0/client_addr', '192.0.2.13:0/99\n');
@@ -92,20 +103,39 @@ describe('the list of OSDs and clients', () => {
   });
 });
 
+async function openClusterWithH3Fenced(): Promise<IdleCluster> {
+  const cluster = await openCluster();
+  await survey(cluster);
+  await observeAsAgent(cluster);
+  cluster.command('power-off h3');
+  await cluster.pass(15);
+  await observeAsAgent(cluster);
+  return cluster;
+}
+
 describe('Ceph', () => {
   it('is told of a fencing once, although the list was renewed in between', async () => {
-    const cluster = await openCluster();
-    await survey(cluster);
-    await observeAsAgent(cluster);
-    cluster.command('power-off h3');
-    await cluster.pass(15);
-    await observeAsAgent(cluster);
+    const cluster = await openClusterWithH3Fenced();
     cluster.command('set-offline h3');
     await cluster.pass(30);
 
     assert.equal(await survey(cluster), true);
     assert.deepEqual(await tellCeph(cluster), ['mark-down', 'blocklist']);
     assert.deepEqual(await tellCeph(cluster), []);
+  });
+
+  it('gets no command in the first three seconds, in which one would delay its election', async () => {
+    const cluster = await openClusterWithH3Fenced();
+    const early = await cluster.on('h1', async (env) => {
+      const running = new CephShortcutTask(env).run(H3);
+      await env.clock.sleep(3_000);
+      const actions = listCephActions(cluster);
+      await running;
+      return actions;
+    });
+
+    assert.deepEqual(early, []);
+    assert.deepEqual(listCephActions(cluster), ['mark-down', 'blocklist']);
   });
 
   it('is told nothing of a node that is a member again, even if its daemons are silent', async () => {
