@@ -32,7 +32,7 @@ for (const victim of ['master', 'third'] as const) {
       await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name)));
       await lab.setBmcState({ dead: [] });
       await bootAndReadmit(lab, dead);
-      return { fenced: [dead], offlined: [dead] };
+      return { fenced: [dead], confirmed: [dead], offlined: [dead] };
     },
   );
 }
@@ -57,7 +57,7 @@ drill(
       const { stdout } = await lab.exec(third, 'corosync-quorumtool -s');
       assert.match(stdout, RegExp(`^Expected votes: +${index + 2}$`, 'm'));
     }
-    return { fenced: dead, offlined: dead, released: dead };
+    return { fenced: dead, confirmed: dead, offlined: dead, released: dead };
   },
 );
 
@@ -83,7 +83,7 @@ drill(
       await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
     }
     assert.equal(await lab.ganetiMaster(), third);
-    return { fenced: dead, offlined: dead, released: [master] };
+    return { fenced: dead, confirmed: [master], offlined: dead, released: [master] };
   },
 );
 
@@ -115,7 +115,7 @@ for (const when of ['together with it', 'before it'] as const) {
       await waitForOnlyMaster(lab, third);
       await readmitWhileRunning(lab, master, third);
       await lab.exec(third, ['gnt-ha', 'readmit', second], { timeoutMs: 400_000 });
-      return { fenced: dead, offlined: dead, released: dead, deposed: master };
+      return { fenced: dead, confirmed: dead, offlined: dead, released: dead, deposed: master };
     },
   );
 }

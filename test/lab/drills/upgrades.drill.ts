@@ -297,7 +297,7 @@ step('the primary node dies between two steps, and nothing is lost', async (clie
   await lab.waitFor('the master role on h1', hasRole, 90_000);
   assert.match(await run('h1', '! gnt-ha recover --yes h3 2>&1'), /db\S* needs your decision/);
   await assertOldCopyIsRefused(client);
-  return { offlined: ['h3'], fenced: ['h3'], offlineNow: ['h4'] };
+  return { offlined: ['h3'], fenced: ['h3'], confirmed: ['h3'], offlineNow: ['h4'] };
 });
 
 step('neither readmit nor setup accepts a node with the old version', async (client) => {

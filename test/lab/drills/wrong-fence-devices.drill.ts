@@ -91,7 +91,7 @@ drill(
     const { stderr } = await lab.exec(master, ['gnt-ha', 'recover', '--yes', third], { timeoutMs: 120_000 });
     assert.match(stderr, new RegExp(`Not checked: the fence device fence-${third} did not say`));
     await client.waitUntilHeard('shop');
-    return { fenced: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
+    return { fenced: [third], confirmed: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
   },
 );
 
@@ -165,6 +165,6 @@ drill(
     await pullPlug(lab, third);
     await lab.exec(master, ['gnt-ha', 'recover', '--yes', third], { timeoutMs: 300_000 });
     await client.waitUntilHeard('shop');
-    return { fenced: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
+    return { fenced: [third], confirmed: [third], offlined: [third], offlineNow: [third], isLabSpent: true };
   },
 );
