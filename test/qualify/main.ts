@@ -1,4 +1,4 @@
-// `npm run qualify`: runs every test, benchmark and drill with one package, and writes the record for its release.
+// `npm run qualify [-- PATTERN]`: runs every test, benchmark and drill with one package, and writes its record.
 
 import { copyFileSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
@@ -35,14 +35,14 @@ const programs = checksumOfPrograms(built);
 const deb = join(FOLDER, basename(built));
 copyFileSync(built, deb);
 
-async function run({ name, npm }: Stage): Promise<boolean> {
+async function run({ name, npm, variables }: Stage): Promise<boolean> {
   // The tests and the simulator run the sources, so these must still be those of the package.
   if (checksumOfPrograms(await makePackage()) !== programs) {
     throw new Error('The programs have changed during the run. Undo that change, or begin again.');
   }
 
   const file = join(FOLDER, `${name.replaceAll(' ', '-')}.log`);
-  const env = { LAB_PACKAGE: deb, DRILL_ONCE: '1', CI: 'true' };
+  const env = { LAB_PACKAGE: deb, DRILL_ONCE: '1', CI: 'true', ...variables };
   const options = {
     cwd: PROJECT,
     env,
@@ -59,6 +59,7 @@ async function run({ name, npm }: Stage): Promise<boolean> {
 console.log(`The programs have the checksum ${programs}. You may interrupt the run, and continue it later.`);
 const { stages } = await qualify({
   stages: listStages(),
+  only: new RegExp(process.argv[2] ?? ''),
   programs,
   previous: readQualification(),
   run,

@@ -6,6 +6,8 @@ import type { Stage } from './stages.ts';
 
 export interface QualifyOptions {
   readonly stages: readonly Stage[];
+  /** Limits this run to the stages whose name matches. The others keep their place in the record. */
+  readonly only?: RegExp;
   /** The checksum of the package's programs. */
   readonly programs: string;
   /** The record of the last run, which may be about another package. */
@@ -19,6 +21,7 @@ export interface QualifyOptions {
 /** Runs each open stage once, beginning with those that failed last time. A failure stops no other stage. */
 export async function qualify({
   stages,
+  only = /^/,
   programs,
   previous,
   run,
@@ -44,7 +47,7 @@ export async function qualify({
     save(record);
   };
 
-  const open = stages.filter(({ name }) => results[name]?.outcome !== 'passed');
+  const open = stages.filter(({ name }) => only.test(name) && results[name]?.outcome !== 'passed');
   const failedLast = open.filter(({ name }) => previous?.stages[name]?.outcome === 'failed');
   await runInOrder(failedLast, runStage);
   await runInOrder(

@@ -10,6 +10,7 @@ export interface Stage {
   readonly name: string;
   /** The arguments of npm. */
   readonly npm: readonly string[];
+  readonly variables?: Readonly<Record<string, string>>;
   /** The recorded time of a drill that may run beside another one. All other stages have the machine to themselves. */
   readonly seconds?: number;
   /** The start of the checksum of the drill's file. */
@@ -18,12 +19,25 @@ export interface Stage {
 
 const MAIN_DRILLS = ['repair', 'power-loss', 'returning-master', 'promotable', 'check', 'drbd-deaths'];
 
-const BENCHMARKS = 'scenarios repair handler noded instances check breadth flood storage size failover'.split(
-  ' ',
-);
+const QUICK_BENCHMARKS = [
+  'scenarios',
+  'repair',
+  'handler',
+  'noded',
+  'instances',
+  'check',
+  'breadth',
+  'flood',
+];
+
+const BENCHMARKS_WITH_GUESTS = ['storage', 'size', 'failover'];
 
 /** This file has the drill with nine nodes, which needs both cores. */
 const LARGE_DRILL = 'cluster-sizes';
+
+function createBenchmarkStage(name: string): Stage {
+  return { name: `budget of ${name}`, npm: ['run', 'bench', '--', name] };
+}
 
 function listDrillStages(debian: string, names?: readonly string[]): readonly Stage[] {
   return listDrills()
@@ -31,6 +45,8 @@ function listDrillStages(debian: string, names?: readonly string[]): readonly St
     .map(({ name, seconds }) => ({
       name: `drill ${name} on Debian ${debian}`,
       npm: ['run', 'drills', '--', '--debian', debian, name],
+      // The same drill may run on both releases at once.
+      variables: { LAB_DIR: join(PROJECT, '.lab', debian) },
       test: checksumOf(readFileSync(join(PROJECT, drillPath(name)))).slice(0, 8),
       ...(name !== LARGE_DRILL && { seconds }),
     }));
@@ -45,10 +61,11 @@ export function listStages(): readonly Stage[] {
     { name: 'campaign', npm: ['test', '--', 'campaign'] },
     { name: 'histories', npm: ['run', 'histories'] },
     { name: 'budget of a monitor', npm: ['run', 'bench'] },
-    ...BENCHMARKS.map((name) => ({ name: `budget of ${name}`, npm: ['run', 'bench', '--', name] })),
+    ...QUICK_BENCHMARKS.map(createBenchmarkStage),
     ...listDrillStages('13'),
     ...listDrillStages('12', MAIN_DRILLS),
     { name: 'chaos', npm: ['run', 'chaos', '--', '30', '--debian', '13'] },
     { name: 'emulated Vagrant lab', npm: ['run', 'vagrant', '--', 'emulated'] },
+    ...BENCHMARKS_WITH_GUESTS.map(createBenchmarkStage),
   ];
 }

@@ -20,6 +20,7 @@ async function runWith({
   programs = 'one',
   stages = STAGES,
   fails = '',
+  only = /^/,
 }) {
   const running = new Set<string>();
   const starts: string[] = [];
@@ -32,6 +33,7 @@ async function runWith({
   };
   const record = await qualify({
     stages,
+    only,
     programs,
     previous,
     run,
@@ -52,6 +54,12 @@ it('two drills run side by side, every other stage runs alone, and a failure sto
 it('an interrupted run continues from its record', async () => {
   const { saved } = await runWith({});
   assert.deepEqual((await runWith({ previous: saved[1] })).starts, ['short', 'large']);
+});
+
+it('a pattern selects the stages to run, and the others stay open in the record', async () => {
+  const { record, starts } = await runWith({ only: /^l/ });
+  assert.deepEqual(starts, ['long', 'large']);
+  assert.equal(record.stages.tests?.outcome, 'waiting');
 });
 
 it('a corrected test is repeated alone, and the record counts its failure', async () => {
