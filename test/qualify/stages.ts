@@ -54,6 +54,8 @@ function listDrillStages(debian: string, names?: readonly string[]): readonly St
 
 /** Lists all stages. The quick ones come first, so that a bad package shows early. */
 export function listStages(): readonly Stage[] {
+  const drills = [...listDrillStages('13'), ...listDrillStages('12', MAIN_DRILLS)];
+
   return [
     { name: 'tests', npm: ['test'] },
     { name: 'long scenarios', npm: ['test', '--', 'long'] },
@@ -62,8 +64,8 @@ export function listStages(): readonly Stage[] {
     { name: 'histories', npm: ['run', 'histories'] },
     { name: 'budget of a monitor', npm: ['run', 'bench'] },
     ...QUICK_BENCHMARKS.map(createBenchmarkStage),
-    ...listDrillStages('13'),
-    ...listDrillStages('12', MAIN_DRILLS),
+    ...drills.filter(({ seconds }) => seconds !== undefined),
+    ...drills.filter(({ seconds }) => seconds === undefined),
     { name: 'chaos', npm: ['run', 'chaos', '--', '30', '--debian', '13'] },
     { name: 'emulated Vagrant lab', npm: ['run', 'vagrant', '--', 'emulated'] },
     ...BENCHMARKS_WITH_GUESTS.map(createBenchmarkStage),
