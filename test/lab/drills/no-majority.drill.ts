@@ -99,7 +99,8 @@ for (const when of ['together with it', 'before it'] as const) {
         await waitUntilFree(lab, master);
       }
       await lab.setBmcState({ dead });
-      await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
+      const confirmed = when === 'before it' ? [master] : dead;
+      await Promise.all(confirmed.map((host) => lab.kill(host)));
       await waitForNodeRoleStopped(lab, third);
       await runWithoutMajority(lab, third, dead, 'db');
       await acceptOldCopy(lab, third, 'db');
@@ -115,7 +116,7 @@ for (const when of ['together with it', 'before it'] as const) {
       await waitForOnlyMaster(lab, third);
       await readmitWhileRunning(lab, master, third);
       await lab.exec(third, ['gnt-ha', 'readmit', second], { timeoutMs: 400_000 });
-      return { fenced: dead, confirmed: dead, offlined: dead, released: dead, deposed: master };
+      return { fenced: dead, confirmed, offlined: dead, released: dead, deposed: master };
     },
   );
 }
