@@ -52,7 +52,7 @@ it('the file of an upgrade that was killed makes no pause', async () =>
 it('renew-crypto gets a pause in full mode only', async () => {
   const renew = 'python3\0/usr/sbin/gnt-cluster\0renew-crypto\0';
   machine.put('/var/lib/ganeti/intent-to-upgrade', '');
-  machine.put('/proc/4711/status', 'Uid:\t0\t0\t0\t0\n');
+  machine.put('/proc/4711/status', `Uid:\t${machine.env.host.uid}\n`);
   assert.deepEqual(await follow(renew), ['']);
 
   machine.put('/var/lib/ganeti/ssconf_cluster_tags', 'ocf:ganeti-node:mode:full\n');

@@ -7,7 +7,7 @@ import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const machine = scopedMachine();
 
-function problemsDuring(command: string, user = 0) {
+function problemsDuring(command: string, user = machine.env.host.uid) {
   machine.put('/proc/4711/cmdline', `python3\0/usr/sbin/gnt-cluster\0${command}\0`);
   machine.put('/proc/4711/status', `Uid:\t${user}\t${user}\t${user}\t${user}\n`);
   return findGanetiOutage(machine.env);
@@ -22,5 +22,8 @@ for (const command of ['renew-crypto', 'master-failover', 'upgrade']) {
 }
 
 it("another command, or another user's process with that name, explains nothing", () => {
-  assert.deepEqual([...problemsDuring('verify'), ...problemsDuring('renew-crypto', 1000)], []);
+  assert.deepEqual(
+    [...problemsDuring('verify'), ...problemsDuring('renew-crypto', machine.env.host.uid + 1)],
+    [],
+  );
 });
