@@ -18,9 +18,10 @@ const EXEC_ARGV: readonly string[] = ['--openssl-config=/dev/null', '--disable-s
  *
  * V8's code cache depends on the seed, so two builds of the same sources would otherwise differ. pkg accepts no
  * options for Node, and uses a single path both to generate the cache and, afterwards, as the base of the binary.
- * The finished binary still chooses a random seed at each start.
+ * It first asks for Node's version. The finished binary still chooses a random seed at each start.
  */
 const NODE_WITH_FIXED_SEED = `#!/bin/sh
+[ "$1" = --version ] && exec "$0.real" "$@"
 mv "$0.real" "$0" && exec "$0" --random-seed=1 "$@"
 `;
 
