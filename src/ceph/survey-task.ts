@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { observeClusterForCli } from '../cluster/observe.ts';
+import { isLostOrFenced } from '../cluster/rules/node-state.ts';
 import { findNodesWithState } from '../cluster/rules/snapshot.ts';
 import { type Attempt, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -80,10 +81,9 @@ export class CephSurveyTask implements PeriodicTask<RepairInputs> {
  * `isRecovering` becomes true only after the first pass that shows the death.
  */
 function hasNodeJustDied({ instancesSnapshot, membership }: RepairInputs): boolean {
-  return instancesSnapshot.cluster.nodes.some(({ name, offline }) => {
-    const state = membership.states.get(name)?.state;
-    return !offline && (state === 'lost' || state === 'fenced');
-  });
+  return instancesSnapshot.cluster.nodes.some(
+    ({ name, offline }) => !offline && isLostOrFenced(membership.states.get(name)?.state),
+  );
 }
 
 /**
