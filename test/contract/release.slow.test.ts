@@ -1,11 +1,20 @@
 // Makes a release as the workflow does. Then the real apt installs and upgrades from it, as docs/how-to/install.md says.
 
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { makePackage, newestRelease } from '../../packaging/deb/package.ts';
+import { checksumOfPrograms } from '../../packaging/deb/programs-checksum.ts';
 import { readText } from '../docs/project.ts';
 import { extraLayer, packageLayer } from '../lab/layer/build.ts';
 import { enterOverlay } from '../lab/layer/enter.ts';
@@ -17,6 +26,14 @@ const { version, notes } = newestRelease();
 const DEB = `ganeti-ha_${version}_amd64.deb`;
 
 const RELEASE = `${process.execPath} /project/packaging/release/release.ts`;
+
+/** Replaces the files that a publisher fills in, and the record, for the rest of a script. */
+const AS_PUBLISHER = `
+  mount --bind /mnt/keys/publisher.json /project/packaging/release/publisher.json
+  mount --bind /mnt/keys/record.json /project/packaging/release/qualification.json
+  mount --bind /mnt/keys/policy /project/SECURITY.md`;
+
+const PUBLISHER = { repository: 'https://example.org/ganeti-ha', maintainer: 'A test <test@example.org>' };
 
 const REPOSITORY = '/project/packaging/release/repository.sh';
 
@@ -40,6 +57,9 @@ function documented(page: string, heading: string): string {
 }
 
 const INSTALL = documented('docs/how-to/install.md', 'Install from the apt repository');
+
+const [, ...UPGRADE] =
+  /Run `(.*?)` and `(.*?)` on one node at a time/.exec(readText('docs/how-to/install.md')) ?? assert.fail();
 
 describe('a release', { skip: needsRoot }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'release-test-'));
@@ -72,13 +92,19 @@ describe('a release', { skip: needsRoot }, () => {
   };
 
   before(async () => {
-    await makePackage();
+    const record = {
+      programs: checksumOfPrograms(await makePackage()),
+      stages: { tests: { outcome: 'passed' } },
+    };
+    writeFileSync(join(folder, 'record.json'), JSON.stringify(record));
+    writeFileSync(join(folder, 'publisher.json'), JSON.stringify(PUBLISHER));
     mkdirSync(build);
     await succeed(`
       cp -a /mnt/built/${DEB} /project/build
       gpg --batch --passphrase '' --quick-generate-key 'A test <test@example.org>' ed25519 sign never
       gpg --armor --export-secret-keys >/mnt/keys/secret
-      gpg --list-keys >/mnt/keys/policy
+      gpg --list-keys | sed -n 's/^      /Release key fingerprint: /p' >/mnt/keys/policy
+      ${AS_PUBLISHER}
       ${RELEASE} v${version}
       ${SIGN} /project/build/release /mnt/keys/policy`);
   });
@@ -88,9 +114,13 @@ describe('a release', { skip: needsRoot }, () => {
     const names = [
       DEB,
       ...'InRelease Packages Release SHA256SUMS SHA256SUMS.asc ganeti-ha.asc sbom.cdx.json'.split(' '),
+      'qualification.json',
     ];
     assert.deepEqual(readdirSync(join(build, 'release')).sort(), names.sort());
-    assert.equal(readFileSync(join(build, 'release-notes.md'), 'utf8'), `${notes}\n`);
+    assert.equal(
+      readFileSync(join(build, 'release-notes.md'), 'utf8'),
+      `${notes}\n\nThe URL for apt is ${PUBLISHER.repository}/releases/latest/download\n`,
+    );
     assert.doesNotMatch(readFileSync(join(build, 'release/ganeti-ha.asc'), 'utf8'), /PRIVATE/);
     const checked = await succeed(
       `cd /project/build/release\n${documented('docs/how-to/install.md', 'Install a single file')}`,
@@ -109,7 +139,7 @@ describe('a release', { skip: needsRoot }, () => {
         dpkg-deb --build -Znone /tmp/next /srv/release
         ${REPOSITORY} /srv/release
         ${SIGN} /srv/release /mnt/keys/policy
-        ${documented('docs/how-to/install.md', 'Upgrade')}
+        ${UPGRADE.join('\n')}
       } 3>&1 >&2
       dpkg-query --show ganeti-ha`);
     assert.equal(shown, `ganeti-ha ${version}\nganeti-ha\t99.0.0\n`);
@@ -137,6 +167,6 @@ describe('a release', { skip: needsRoot }, () => {
   it('is not made for the tag of another version', async () => {
     const { code, stderr } = await run(`${RELEASE} v0.0.1`);
     assert.equal(code, 1);
-    assert.match(stderr, /^No release was made: the tag is "v0\.0\.1"/);
+    assert.match(stderr, /^No release was made\.\nThe tag is "v0\.0\.1"/);
   });
 });
