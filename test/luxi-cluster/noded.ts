@@ -4,7 +4,14 @@ import * as v from 'valibot';
 import { getCurrentFormat } from '../../src/env/formats.ts';
 import type { GuestsHookRequest, ShellAnsweredHookRequest } from '../../src/ganeti/guests-hook.ts';
 import type { NodedAnswer } from '../programs/noded-server.ts';
-import { type Cluster, type ClusterInstance, type ClusterNode, isAnswering, type Qemu } from './cluster.ts';
+import {
+  type Cluster,
+  type ClusterInstance,
+  type ClusterNode,
+  diskInUse,
+  isAnswering,
+  type Qemu,
+} from './cluster.ts';
 
 const RUNNING: Qemu = { status: 'running', hasRuntime: true };
 
@@ -26,10 +33,9 @@ export function answerOnNode(
     case 'instance_list':
       return [true, listGuests(cluster, node).map((guest) => guest.name)];
     case 'hooks_runner':
-      return [
-        true,
-        Array.isArray(args) && args[0] === 'maintd-guests' ? [runGuestsHook(cluster, node, args[2])] : [],
-      ];
+      return [true, Array.isArray(args) ? runHooks(cluster, node, args) : []];
+    case 'node_info':
+      return [true, ['boot', [{ name: 'xenvg', storage_free: node.disk - diskInUse(cluster, node) }]]];
     case 'instance_shutdown':
       killProcess(named(), node);
       return [true, null];
@@ -51,6 +57,11 @@ function listGuests({ instances }: Cluster, node: ClusterNode) {
 }
 
 const HOOK_SUCCEEDED = 2;
+
+function runHooks(cluster: Cluster, node: ClusterNode, [name, , vars]: unknown[]): readonly unknown[] {
+  if (name === 'maintd-check') return [['maintd-check-post.d/ganeti-ha', HOOK_SUCCEEDED, '{"missing":[]}']];
+  return name === 'maintd-guests' ? [runGuestsHook(cluster, node, vars)] : [];
+}
 
 function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): readonly unknown[] {
   return [

@@ -5,11 +5,12 @@ import { readFileSync, utimesSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'node:test';
+import { getCurrentFormat } from '../../src/env/formats.ts';
 import { smallConfig } from '../src/ganeti/config-data.ts';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
-import { CERTIFICATES, type NodedServer } from './noded-server.ts';
+import { CERTIFICATES, type NodedAnswer, type NodedServer } from './noded-server.ts';
 import { cibNodesXml } from './pacemaker-xml.ts';
 import { until } from './wait-until.ts';
 import { agePast, monitor, onMaster, watchingMaster } from './watching-master.ts';
@@ -18,12 +19,20 @@ import type { World } from './world.ts';
 const H3 = 'h3.lab.test';
 const AUTOMATIC = { tags: ['ocf:node-offline:on-return:readmit', 'ocf:node-offline:readmit-after:60'] };
 
+/** Answers as a node that has the master's version of ganeti-ha. */
+function reportCurrentFormat(name: string, args: unknown): NodedAnswer | undefined {
+  if (name !== 'hooks_runner' || !JSON.stringify(args).includes('report-format')) return undefined;
+
+  const output = JSON.stringify({ format: getCurrentFormat('properties') });
+  return [true, [['maintd-guests-post.d/ganeti-ha', 2, output]]];
+}
+
 /**
  * This node is the master. h3 has rejoined the cluster, but is still offline in Ganeti. Our agents marked it offline.
  */
 async function rejoined(world: World): Promise<{ luxid: LuxidServer; noded: NodedServer }> {
   const luxid = await watchingMaster(world);
-  const noded = await world.noded(H3);
+  const noded = await world.noded(H3, { answer: reportCurrentFormat });
   const cause = `<crm_config><nvpair name="ganeti-ha-offline-${H3}" value="lost 10 1"/></crm_config>`;
   // A command reads there which Ganeti node this host is.
   const cib = `<cib><configuration>${cause}${cibNodesXml(hostname(), world.me)}</configuration></cib>`;
