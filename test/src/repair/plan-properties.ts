@@ -12,7 +12,7 @@ import {
 import { planRepairPass } from '../../../src/repair/rules/plan.ts';
 import { checkLimits, checkPlan } from './invariants.ts';
 import { anyTag, randomCluster } from './random-cluster.ts';
-import { planned } from './small-cluster.ts';
+import { planFirstAction, planned } from './small-cluster.ts';
 import { type Course, FATES, runToEnd, TAG_FATES } from './small-world.ts';
 
 const HOSTILE: readonly Partial<RepairInstance>[] = [
@@ -58,13 +58,15 @@ export const PROPERTIES = {
           .map((item) => ({ each: item, key: keys.next().value ?? 0 }))
           .sort((left, right) => left.key - right.key)
           .map(({ each }) => each);
-      const { instances, healthy } = planned({
+      // The IDs of new repairs are random in the product, so their order does not matter.
+      const planWithOneId = (given: RepairFacts) => planFirstAction(given, () => 'id');
+      const { instances, healthy } = planWithOneId({
         ...facts,
         instances: shuffled(facts.instances),
         jobs: shuffled(facts.jobs),
         nodes: new Map(shuffled(facts.nodes)),
       });
-      const plan = planned(facts);
+      const plan = planWithOneId(facts);
       assert.deepEqual({ instances, healthy }, { instances: plan.instances, healthy: plan.healthy });
     },
   ),
