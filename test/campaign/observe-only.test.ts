@@ -27,7 +27,9 @@ const RECORDS = [`${AUTOREPAIR_PREFIX}result:`, `${AUTOREPAIR_PREFIX}pending:`, 
 function isQuestion(line: string): boolean {
   return (
     PROGRAMS.test(line.replace(/ .*/s, '')) ||
-    /^(drbdsetup show all$|drbdmeta .* dstate$|\S+ --version|stonith_admin --list)/.test(line)
+    /^(drbdsetup show all$|drbdmeta .* dstate$|daemon-util list-start-daemons$|\S+ --version|stonith_admin --list)/.test(
+      line,
+    )
   );
 }
 

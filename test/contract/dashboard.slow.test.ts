@@ -121,7 +121,7 @@ describe('the dashboard in a real Prometheus', { skip: needsRoot }, () => {
 
   it('lists each problem with its subject, its remedy and its severity', () => {
     assert.equal(show('healthy', 'Problems'), '');
-    assert.match(show('guest-down', 'Problems'), /^GNH433 \| db\.lab\.test .* Boot h3/m);
+    assert.match(show('guest-down', 'Problems'), /^GNH433 \| db\.lab\.test .* readmit --bring-back h3/m);
     assert.match(
       show('guest-runs-twice', 'Problems'),
       /^GNH430 \| db\.lab\.test .*gnt-ha .* CRITICAL \(red\)$/m,

@@ -133,9 +133,9 @@ const HOUR_MS = 3_600_000;
 
 function removed(world: World): readonly (string | undefined)[] {
   return world
-    .calls('crm_attribute')
-    .filter(({ args }) => args.includes('--delete'))
-    .map(({ args }) => args[args.indexOf('--name') + 1]);
+    .calls('cibadmin')
+    .filter(({ args }) => args.includes('--delete-all'))
+    .flatMap(({ args }) => [...args.join(' ').matchAll(/@name='(.*?)'/g)].map(([, name]) => name));
 }
 
 describe('a pause', { concurrency: 3 }, () => {
