@@ -127,6 +127,7 @@ function adviseOnSuspension(env: Env, devices: readonly SuspendedDevice[], remed
     return advise(
       'Do not resume it on this old copy. To fail it over, move the other guests away, and run',
       shell`gnt-ha fence ${env.host.nodename}`,
+      'another node',
     );
   }
 

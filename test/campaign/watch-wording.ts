@@ -26,7 +26,7 @@ export async function checkAdvice(
   const { status, env } = look;
 
   for (const problem of status.problems) {
-    for (const { command = '', host } of problem.remedy) {
+    for (const { text, command = '', host } of problem.remedy) {
       const key = [problem.code, command, status.mode, status.quorum].join();
       const isNew = !tried.has(key);
       const isFencingHere = /^gnt-ha fence \S+$/.test(command) && host === undefined && isNew;
@@ -34,8 +34,9 @@ export async function checkAdvice(
 
       // Without `--yes` and without a terminal, the command only checks whether it may fence.
       const answer = isFencingHere ? await runCommandLine(env, command.split(' ').slice(1)) : undefined;
+      const isConditionUnmet = text.includes('have quorum') && answer?.stderr.includes('may have no quorum');
       const refusal =
-        /(?:is not fenced|cannot fence).*/.exec(answer?.stderr ?? '')?.[0] ??
+        (isConditionUnmet ? undefined : /(?:is not fenced|cannot fence).*/.exec(answer?.stderr ?? '')?.[0]) ??
         (isNew ? await findUsageError(command, env) : undefined) ??
         findRefusal(command, problem, watched, look);
 

@@ -416,7 +416,7 @@ function blockByNodes(
     return toBlockedDiagnosis(rule, fault, [
       ...adviseWaitForOfflineJob(node),
       ...advise(`If ${name} is healthy, run`, shell`gnt-ha readmit --bring-back ${name}`),
-      ...advise('Otherwise run', shell`gnt-ha fence ${name}`),
+      ...advise('Otherwise, once the other nodes have quorum without it, run', shell`gnt-ha fence ${name}`),
     ]);
   }
   return toBlockedDiagnosis(rule, fault, [
