@@ -37,7 +37,7 @@ export function benchPlanner(): number {
  * compiled the code yet.
  */
 function cost(facts: RepairFacts): number {
-  const costs = Array.from({ length: 5 }, () => {
+  const costs = Array.from({ length: 20 }, () => {
     const before = process.cpuUsage();
     planRepairPass(facts, id);
     return process.cpuUsage(before).user / 1_000;

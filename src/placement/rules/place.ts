@@ -105,10 +105,10 @@ function shareMemory(
   placements: Placements,
 ): Placements {
   const limited = new Map(placements);
-  const startingGuests = listStartingGuests(facts, requests, placements);
+  const guestsByNode = Map.groupBy(listStartingGuests(facts, requests, placements), ({ fit }) => fit.node);
 
   for (const { name, free } of facts.targets) {
-    const guests = startingGuests.filter(({ fit }) => fit.node === name);
+    const guests = guestsByNode.get(name) ?? [];
     if (free === undefined || guests.length < 2) continue;
 
     const required = guests.reduce((sum, { memory }) => sum + memory, 0);
@@ -273,6 +273,8 @@ type NoPlace = Extract<PlacementResult, { kind: 'no-place' }>;
 class Placer {
   readonly #facts: PlacementFacts;
   readonly #rooms: readonly Room[];
+  /** The nodes that lack a bridge, file or storage of some instance. */
+  readonly #lacking: readonly Room[];
   readonly #loads: Map<string, NodeLoad>;
   readonly #moved = new Map<string, PlacedInstance>();
 
@@ -282,6 +284,7 @@ class Placer {
       const { hugeMemory = 0, freeSpace: disk = {} } = facts.survey?.answers.get(target.name) ?? {};
       return { ...target, free: target.free && { ...target.free, hugeMemory, disk } };
     });
+    this.#lacking = this.#rooms.filter(({ name }) => facts.survey?.answers.get(name)?.missing.length);
     this.#loads = new Map(facts.layout?.nodes);
     this.placeInOrder(facts.reserved ?? []);
   }
@@ -375,7 +378,7 @@ class Placer {
     // failed, or one that lacks a bridge, file or storage. The allocator knows about neither.
     const mustNameNodes =
       tried.length > 0 ||
-      this.#rooms.some((room) => room.group === group && this.#findLack(request, room.name));
+      this.#lacking.some((room) => room.group === group && this.#findLack(request, room.name));
     const [first] = chosen;
     const node = mustNameNodes || first?.room.free !== undefined ? first?.room.name : undefined;
     if (move !== 'none' && node !== undefined) this.move(instance, node);
@@ -424,9 +427,10 @@ class Placer {
    * Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
    */
   #listCapableNodes(request: PlacementRequest, need: InstanceResourceNeed): readonly Room[] | NoPlace {
-    const possible = this.#rooms
-      .filter((room) => (need.on === undefined ? room.group === request.group : room.name === need.on))
-      .filter((room) => !need.not.includes(room.name));
+    const { on, not } = need;
+    const possible = this.#rooms.filter(
+      ({ name, group }) => (on === undefined ? group === request.group : name === on) && !not.includes(name),
+    );
     if (possible[0] === undefined) return toNoPlace('its group has too few other online nodes');
 
     const { survey } = this.#facts;

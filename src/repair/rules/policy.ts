@@ -113,12 +113,11 @@ function checkTags(
   const warnings: Problem[] = [];
 
   for (const tag of tags) {
-    const removal = formatTagCommand('remove-tags', on, tag);
     const whyBlocking = explainBlockingTag(on, tag);
     if (whyBlocking !== undefined) {
       // Advise adding the correct tag first. Merely removing the malformed one would allow repairs that
       // somebody wanted to forbid.
-      const remedy = advise('Add the correct tag, then run', removal);
+      const remedy = advise('Add the correct tag, then run', formatTagCommand('remove-tags', on, tag));
       warnings.push(describeBadTag(on, tag, `blocks repairs${whyBlocking}`, remedy));
       continue;
     }
@@ -126,7 +125,8 @@ function checkTags(
     const isPriority = tag.startsWith(PRIORITY_TAG_PREFIX) && on.object !== 'node';
     const why = isPriority ? checkPriority(tag, priority, clusterPriority) : explainMeaninglessTag(on, tag);
     if (why !== undefined) {
-      warnings.push(describeBadTag(on, tag, `has no effect${why}`, advise('Remove it', removal)));
+      const remedy = advise('Remove it', formatTagCommand('remove-tags', on, tag));
+      warnings.push(describeBadTag(on, tag, `has no effect${why}`, remedy));
     }
   }
 
