@@ -122,11 +122,13 @@ function formatLink(host: string): string {
 /** The devices are made as Ganeti makes them, but without instances, which would take ten minutes. */
 async function createDevices(lab: Lab, host: string): Promise<void> {
   const volume = '/dev/xenvg/bench$n.disk0_data';
+  const meta = '/dev/xenvg/bench$n.disk0_meta';
   const steps = [
     'lvcreate -q -Zn -L 4m -n bench$n.disk0_data xenvg',
-    `drbdmeta --force $n v08 ${volume} internal create-md`,
+    'lvcreate -q -Zn -L 4m -n bench$n.disk0_meta xenvg',
+    `drbdmeta --force $n v08 ${meta} flex-external create-md`,
     'drbdsetup new-resource resource$n && drbdsetup new-minor resource$n $n 0',
-    `drbdsetup attach $n ${volume} ${volume} internal --fencing=resource-and-stonith`,
+    `drbdsetup attach $n ${volume} ${meta} flexible --fencing=resource-and-stonith`,
   ];
   await inKernel(lab, host, MAX_DISKS, steps.join(' && '));
 }

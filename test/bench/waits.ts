@@ -3,7 +3,6 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { INSTANCES_NEEDING_START_CHECK_FILE, MASTER_STARTED_MARKER_FILE } from '../../src/env/paths.ts';
@@ -83,7 +82,9 @@ async function timeScript(
 /** Prepares a busy master of a large cluster, on which one of 20 jobs starts an instance that is not in doubt. */
 function prepareGate(world: World): readonly WaitCase[] {
   world.put(MASTER_STARTED_MARKER_FILE, '');
+  world.put('/proc/uptime', '1000.00 0.00\n');
   const doubts = Array.from({ length: 1_000 }, (_, index) => `doubt other${index}\n`).join('');
+  world.put(INSTANCES_NEEDING_START_CHECK_FILE, `${TEST_PROCESS.trim()} 1000\n${doubts}`);
   for (let id = 1; id <= 20; id++) {
     const input = {
       OP_ID: 'OP_INSTANCE_STARTUP',
@@ -96,19 +97,14 @@ function prepareGate(world: World): readonly WaitCase[] {
   const gateCase = (title: string, status: string): WaitCase => ({
     title,
     budgetMs: 100,
-    measure: () => {
-      world.put(
-        INSTANCES_NEEDING_START_CHECK_FILE,
-        `${TEST_PROCESS.trim()} ${Math.floor(uptime())}\n${doubts}`,
-      );
-      return timeScript(world, 'hooks/instance-hook', join(PROJECT, 'build/root', BINARY), {
+    measure: () =>
+      timeScript(world, 'hooks/instance-hook', join(PROJECT, 'build/root', BINARY), {
         GANETI_OP_CODE: 'OP_INSTANCE_STARTUP',
         GANETI_INSTANCE_NAME: 'web',
         GANETI_INSTANCE_PRIMARY: 'h2.lab.test',
         GANETI_INSTANCE_STATUS: status,
         GANETI_DATA_DIR: `${world.root}/var/lib/ganeti`,
-      });
-    },
+      }),
   });
   return [
     gateCase('gate: start of a crashed instance', 'up'),
