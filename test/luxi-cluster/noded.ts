@@ -35,7 +35,7 @@ export function answerOnNode(
     case 'hooks_runner':
       return [true, Array.isArray(args) ? runHooks(cluster, node, args) : []];
     case 'node_info':
-      return [true, ['boot', [{ name: 'xenvg', storage_free: node.disk - diskInUse(cluster, node) }]]];
+      return [true, ['boot', [{ name: 'xenvg', storage_free: measureFreeSpace(cluster, node) }]]];
     case 'instance_shutdown':
       killProcess(named(), node);
       return [true, null];
@@ -47,6 +47,11 @@ export function answerOnNode(
     default:
       return undefined;
   }
+}
+
+/** JSON has no Infinity, and `null` would mean that the volume group is missing. */
+function measureFreeSpace(cluster: Cluster, node: ClusterNode): number {
+  return Math.min(node.disk - diskInUse(cluster, node), Number.MAX_SAFE_INTEGER);
 }
 
 function listGuests({ instances }: Cluster, node: ClusterNode) {
