@@ -10,6 +10,7 @@ import { MAX_PARALLEL_DEVICES, readDevicesFromProcDrbd } from './devices.ts';
 import {
   answerFencePeerCall,
   type FencePeerCall,
+  listAllowedMinors,
   listFencePeerCalls,
   reportSuspendedIoAsHealthProblem,
 } from './fence-peer-calls.ts';
@@ -87,16 +88,19 @@ export async function answerDevices(env: Env, snapshot: DrbdSnapshot): Promise<A
 
 /**
  * Returns the devices that wait for an answer. A device can also be suspended without a pending call. Such a
- * device is left alone in two cases:
+ * device is left alone in three cases:
  * - `drbdsetup` has not shown its policy. That program then hangs, or we run as the fence-peer handler, to
  *   which a device that was just answered may still look suspended.
  * - Our handler is not enabled. The site's own handler may keep the I/O suspended on purpose.
+ * - Its handler is about to pass on the answer. If `resume-io` coincides with that, DRBD makes two new UUIDs,
+ *   and reports a split brain when the peer returns.
  */
 function listWaitingDevices(env: Env, { devices, list }: DrbdSnapshot): readonly LocalDevice[] {
   const mayResume = (list.siteHelper ?? readOriginalUsermodeHelper(env)) !== undefined;
-  return devices.filter(
-    (device) => isAwaitingFencePeerVerdict(device) && (device.hasPendingCall || mayResume),
-  );
+  const allowed = listAllowedMinors(env);
+  return devices
+    .filter(isAwaitingFencePeerVerdict)
+    .filter(({ hasPendingCall, minor }) => hasPendingCall || (mayResume && !allowed.includes(minor)));
 }
 
 /**

@@ -42,6 +42,12 @@ export function listFencePeerCalls({ files, host, clock }: Env): readonly FenceP
   return calls;
 }
 
+/** Returns the devices whose handlers may let them continue, but have not yet passed that answer on to DRBD. */
+export function listAllowedMinors({ files }: Env): readonly number[] {
+  const names = files.list(DRBD_FENCE_PEER_CALLS_DIR).filter((name) => name.endsWith('.allow'));
+  return names.map((name) => Number.parseInt(name, 10));
+}
+
 /** Answers a call by renaming its file to `MINOR.PID.allow` or `MINOR.PID.refuse`, which ends the handler. */
 export function answerFencePeerCall(
   { files }: Env,

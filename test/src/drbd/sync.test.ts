@@ -87,6 +87,13 @@ describe('a primary that has lost its peer', () => {
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'resume-io 0']);
   });
 
+  it('is not resumed while its handler is about to pass on the answer', async () => {
+    const host = await settled();
+    assert.equal(await losePeer(host), 'allow');
+    await syncDrbd(host.env);
+    assert.deepEqual(host.changes, [SET_OWN, RAISE]);
+  });
+
   it('is not resumed if the policy and the handler belong to the site', async () => {
     const host = await settled({});
     host.setState('suspended');
