@@ -10,7 +10,6 @@ import { MAX_PARALLEL_DEVICES, readDevicesFromProcDrbd } from './devices.ts';
 import {
   answerFencePeerCall,
   type FencePeerCall,
-  listAllowedMinors,
   listFencePeerCalls,
   reportSuspendedIoAsHealthProblem,
 } from './fence-peer-calls.ts';
@@ -92,15 +91,13 @@ export async function answerDevices(env: Env, snapshot: DrbdSnapshot): Promise<A
  * - `drbdsetup` has not shown its policy. That program then hangs, or we run as the fence-peer handler, to
  *   which a device that was just answered may still look suspended.
  * - Our handler is not enabled. The site's own handler may keep the I/O suspended on purpose.
- * - Its handler is about to pass on the answer. If `resume-io` coincides with that, DRBD makes two new UUIDs,
- *   and reports a split brain when the peer returns.
+ * - DRBD is about to resume it.
  */
-function listWaitingDevices(env: Env, { devices, list }: DrbdSnapshot): readonly LocalDevice[] {
+function listWaitingDevices(env: Env, { devices, list, resuming }: DrbdSnapshot): readonly LocalDevice[] {
   const mayResume = (list.siteHelper ?? readOriginalUsermodeHelper(env)) !== undefined;
-  const allowed = listAllowedMinors(env);
   return devices
     .filter(isAwaitingFencePeerVerdict)
-    .filter(({ hasPendingCall, minor }) => hasPendingCall || (mayResume && !allowed.includes(minor)));
+    .filter(({ hasPendingCall, minor }) => hasPendingCall || (mayResume && !resuming.includes(minor)));
 }
 
 /**

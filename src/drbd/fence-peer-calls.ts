@@ -19,10 +19,13 @@ export interface FencePeerCall {
 }
 
 /**
- * Returns the pending calls, and removes the files of handlers that were killed.
+ * Returns the calls that are pending or have the given answer, and removes the files of handlers that were killed.
  * The device of a killed handler has to be resumed with `drbdsetup resume-io`.
  */
-export function listFencePeerCalls({ files, host, clock }: Env): readonly FencePeerCall[] {
+export function listFencePeerCalls(
+  { files, host, clock }: Env,
+  wanted: 'call' | 'allow' = 'call',
+): readonly FencePeerCall[] {
   const calls: FencePeerCall[] = [];
 
   for (const name of files.list(DRBD_FENCE_PEER_CALLS_DIR)) {
@@ -34,7 +37,7 @@ export function listFencePeerCalls({ files, host, clock }: Env): readonly FenceP
     const isAbandoned = host.processStart(Number(pid)) === undefined;
     if (isAbandoned) {
       files.remove(path);
-    } else if (state === 'call') {
+    } else if (state === wanted) {
       calls.push({ minor: Number(minor), path, ageMs: Math.abs(clock.now() - stat.mtimeMs) });
     }
   }
@@ -42,10 +45,12 @@ export function listFencePeerCalls({ files, host, clock }: Env): readonly FenceP
   return calls;
 }
 
-/** Returns the devices whose handlers may let them continue, but have not yet passed that answer on to DRBD. */
-export function listAllowedMinors({ files }: Env): readonly number[] {
-  const names = files.list(DRBD_FENCE_PEER_CALLS_DIR).filter((name) => name.endsWith('.allow'));
-  return names.map((name) => Number.parseInt(name, 10));
+/**
+ * Returns the devices that DRBD is about to resume, because their handlers are passing on the answer `allow`.
+ * If `resume-io` coincides with that, DRBD makes two new UUIDs, and reports a split brain when the peer returns.
+ */
+export function listResumingMinors(env: Env): readonly number[] {
+  return listFencePeerCalls(env, 'allow').map(({ minor }) => minor);
 }
 
 /** Answers a call by renaming its file to `MINOR.PID.allow` or `MINOR.PID.refuse`, which ends the handler. */

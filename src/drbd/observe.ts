@@ -9,7 +9,7 @@ import { listActivePauses } from '../permissions/rules/overrides.ts';
 import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { parseOverridesFromProperties } from '../permissions/stored-overrides.ts';
 import { type ConfiguredDrbdDevice, readDevicesFromProcDrbd, readSettingsFromFiles } from './devices.ts';
-import { type FencePeerCall, listFencePeerCalls } from './fence-peer-calls.ts';
+import { type FencePeerCall, listFencePeerCalls, listResumingMinors } from './fence-peer-calls.ts';
 import { readMemory, toFreeFile } from './memory.ts';
 import { hasPeerAddress } from './rules/device.ts';
 import { EMPTY_LIST } from './rules/list.ts';
@@ -25,6 +25,8 @@ import {
 /** What one round has read from DRBD, the CIB and this node's memory. */
 export interface DrbdSnapshot extends DrbdNodeFacts {
   readonly calls: readonly FencePeerCall[];
+  /** The minors that DRBD is about to resume. */
+  readonly resuming: readonly number[];
   readonly writeQuorum: CibWriteQuorumResult;
   /** Whether a pause or observe mode keeps ganeti-ha from acting. */
   readonly isPaused: boolean;
@@ -55,6 +57,7 @@ export async function observeDrbd(
   // Read the devices last. A device then shows the event for which DRBD has called the handler, and one that is
   // in sync is so after each `ahead` entry in the list was written.
   const calls = listFencePeerCalls(env);
+  const resuming = listResumingMinors(env);
   const devices = listDevicesWithDisk(env, ganeti.value, configured, calls);
 
   const hasCib = cib.kind === 'ok';
@@ -70,6 +73,7 @@ export async function observeDrbd(
       ...facts,
       memory: updateMemory(facts),
       calls,
+      resuming,
       writeQuorum: hasCib ? quorum : PACEMAKER_IS_SILENT,
       isPaused:
         listActivePauses(pauses, nowMs).length > 0 || isForbiddenByObserveMode(clusterTags, 'control-drbd'),

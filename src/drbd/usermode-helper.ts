@@ -10,6 +10,7 @@ import {
   setUsermodeHelperParameter,
 } from '../permissions/drbd.ts';
 import { type ConfiguredDrbdDevice, MAX_PARALLEL_DEVICES } from './devices.ts';
+import { listResumingMinors } from './fence-peer-calls.ts';
 import { FENCING_POLICY } from './rules/device.ts';
 
 const HELPER_PARAMETER_FILE = '/sys/module/drbd/parameters/usermode_helper';
@@ -113,12 +114,14 @@ export async function disableFencePeerHandler(
   if (siteHelper === undefined) return DONE;
 
   const withPolicy = devices.filter(({ hasPolicy }) => hasPolicy);
+  const resuming = listResumingMinors(env);
+  const toResume = withPolicy.filter(({ minor }) => !resuming.includes(minor));
   return await runUntilFailure([
     () => env.files.remove(MODPROBE_FILE),
     () => setPolicy(env, withPolicy, 'dont-care'),
     // Resume even the devices that did not look suspended, because they may have lost their peers since their
     // state was read.
-    () => runOnEach(env, withPolicy, (minor) => ['resume-io', minor]),
+    () => runOnEach(env, toResume, (minor) => ['resume-io', minor]),
     () => setKernelHelper(env, siteHelper),
     () => env.files.remove(DRBD_HELPER_PATH),
   ]);

@@ -331,6 +331,14 @@ describe('the removal of the handler', () => {
     assert.equal(host.disk.read(DRBD_HELPER_PATH).value, undefined);
   });
 
+  it('leaves a device to DRBD if its handler is about to pass on the answer', async () => {
+    const host = await settled();
+    assert.equal(await losePeer(host), 'allow');
+    host.changes.length = 0;
+    await runGanetiDrbdSubcommand(Object.assign(host, { pacemaker: 'stopped' }).env, 'off');
+    assert.deepEqual(host.changes, ['disk-options 0 --fencing=dont-care', 'helper /bin/true']);
+  });
+
   it('empties the list first', async () => {
     const host = await settled();
     host.properties.delete('drbd-handler');
