@@ -69,7 +69,15 @@ drill(
     await waitUntilRunning(lab, second, ['vlan', 'balloon']);
     const listFailed = () => run('gnt-job list --error --no-headers -o summary');
     await lab.waitFor('an attempt for zfs', async () => (await listFailed()).includes('zfs'), 120_000, 3_000);
-    assert.doesNotMatch(await listFailed(), /shop|vlan|balloon/);
+    // `balloon` holds all memory until its job has limited it, so a start in that second is refused and repeated.
+    const failures = (await run('gnt-job list --error --no-headers -o summary,opresult')).split('\n');
+    const isRefusedBesideBalloon = (line: string): boolean =>
+      /STARTUP\((shop|vlan)\b.*Not enough memory on node/.test(line) &&
+      line.includes(`node ${fullName(second)}`);
+    assert.doesNotMatch(
+      failures.filter((line) => !isRefusedBesideBalloon(line)).join('\n'),
+      /shop|vlan|balloon/,
+    );
     assert.notEqual((await listInstances(lab)).get('zfs')?.host, third);
 
     await bootAndWait(lab, third);
