@@ -72,12 +72,12 @@ drill('an isolated master has the role again if it returns before its fencing', 
 });
 
 /**
- * Waits until `crm_mon` shows ganeti-node as degraded, with the reason and the remedy. `pcs status` must show it,
- * too.
+ * Waits until `crm_mon` shows ganeti-node as degraded, with the reason. `pcs status` must show it, too. Both point
+ * to `gnt-ha status`, which must have the remedy.
  */
 async function waitForReason(lab: Lab, host: string, victim: string): Promise<void> {
   const shown = new RegExp(
-    `op_key="ganeti-node_monitor_5000" node="${host}" [^>]*exitreason="(GNH303 ${victim} is gone[^"]*Fix its fence device[^"]*gnt-ha recover ${victim}[.a-z]*)"`,
+    `op_key="ganeti-node_monitor_5000" node="${host}" [^>]*exitreason="GNH303 ${victim} [^"]*See: gnt-ha status"`,
   );
   await lab.waitFor(
     `crm_mon shows why nothing is done about ${victim} on ${host}`,
@@ -89,6 +89,16 @@ async function waitForReason(lab: Lab, host: string, victim: string): Promise<vo
   );
   const { stdout } = await lab.exec(host, ['pcs', 'status']);
   assert.match(stdout, new RegExp(`GNH303 ${victim} is gone`));
+
+  const remedy = new RegExp(`Fix its fence device[^]*gnt-ha recover ${victim}`);
+  await lab.waitFor(
+    `gnt-ha status on ${host} shows the remedy`,
+    async () => {
+      const status = await lab.exec(host, ['gnt-ha', 'status'], { check: false });
+      return remedy.test(status.stdout) || new NotYet(status.stdout);
+    },
+    60_000,
+  );
 }
 
 async function assertStatusSaysWhy(lab: Lab, host: string, victim: string, role: string): Promise<void> {
