@@ -44,10 +44,7 @@ step('gnt-ha resume ends a ban, a standby and the maintenance mode, but only wit
   await onMaster(
     'crm_resource --ban --resource ganeti-master --node h2 && crm_standby --node h3 --update on',
   );
-  assert.match(
-    await onMaster('gnt-ha switchover', 1),
-    /No other node can take the role.*Run:\s+gnt-ha resume/,
-  );
+  assert.match(await onMaster('gnt-ha switchover', 1), /no node can take the role.*Run:\s+gnt-ha resume/);
   await onMaster('crm_resource --wait && gnt-ha pause --maintenance-mode');
   assert.equal((await onMaster('gnt-ha resume </dev/null', 1)).match(/^Kept/gm)?.length, 3);
   assert.equal((await runScript(lab, 'h2', 'gnt-ha resume --yes')).match(/^Ended/gm)?.length, 3);
