@@ -131,6 +131,19 @@ export const MASTER_ON_MEMBERS_ONLY_XML = `<configuration>
 `;
 
 /**
+ * Returns the XML that makes Pacemaker plan every 30 seconds instead of every 15 minutes, or undefined if the
+ * site has chosen an interval.
+ *
+ * After a remote node's daemon has stopped normally, Pacemaker connects again only with its next plan. That stop
+ * does not always cause one (observed with 3.0.0).
+ */
+export function buildRecheckXml(present: XmlElement | undefined): string | undefined {
+  const property = 'cluster-recheck-interval';
+  if (property in readClusterProperties(present)) return undefined;
+  return `<configuration>\n${formatPropertiesXml({ [property]: '30s' })}</configuration>\n`;
+}
+
+/**
  * Returns the XML that switches clone notifications on or off. A cluster with remote nodes needs them off.
  *
  * Pacemaker sends a remote node's notifications through the member that holds its connection, even if that

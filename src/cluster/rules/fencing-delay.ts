@@ -222,7 +222,7 @@ function isOnlyPacemakerAsking({ node, state, isRequested }: FencingDelayFacts):
 /**
  * Whether Pacemaker wants to fence `node` because it has not seen that node since the cluster started.
  *
- * A remote node that has shut down is treated alike. Pacemaker 3.0 connects to it again at once, and fences it
+ * A remote node that has shut down is treated alike. Pacemaker 3.0 soon connects to it again, and fences it
  * when that fails (pcmk_sched_probes.c, pcmk__schedule_probes). Pacemaker 2.1.5 fences it as its daemon exits.
  */
 export function isNodeUnseenSinceClusterStart(

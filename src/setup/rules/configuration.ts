@@ -11,6 +11,7 @@ import {
   buildFenceDevicesXml,
   buildFenceResourcesXml,
   buildFormatPropertyXml,
+  buildRecheckXml,
   buildRemoteNodesXml,
   listCustomAgentResourceIds,
   MASTER_ON_MEMBERS_ONLY_XML,
@@ -66,6 +67,10 @@ export function planCibFragments(
   }
 
   const needsConnections = remote.length > 0;
+  const recheck = buildRecheckXml(present);
+  if (needsConnections && recheck !== undefined) {
+    wanted.push({ text: 'look for returned remote nodes every 30 seconds', xml: recheck });
+  }
   if (late.length > 0) wanted.push({ ...planFencingPart(late, false, isNodesOnly), needsConnections });
   for (const part of planAgents(present, remote.length > 0, isNodesOnly, departed)) {
     wanted.push({ ...part, needsConnections });

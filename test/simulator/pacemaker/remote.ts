@@ -100,7 +100,7 @@ function tryConnection(
   const { member, connection } = status;
   const nowMs = world.clock.now();
 
-  // Pacemaker connects to a node that has stopped cleanly at once, and fences it if that fails (observed with 3.0.0).
+  // Pacemaker connects to a node that has stopped cleanly with its next plan, and fences it if that fails.
   // On a host that stays on, the stop stands for a disabled connection, which is not tried.
   const hasLeft = status.seen && !status.fenced && status.expected === 'down' && connection !== undefined;
   if (hasLeft && nowMs - connection.answeredMs >= ATTEMPT_MS && !member.host.on) {

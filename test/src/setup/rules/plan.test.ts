@@ -221,6 +221,21 @@ describe('a cluster with more nodes than members', () => {
     assert.deepEqual(notifyOf(facts({ h1: {}, h2: {} }), undefined, false), ['true']);
   });
 
+  it('makes Pacemaker look for returned remote nodes, unless the site has chosen an interval', async () => {
+    const intervalsOf = (given: SetupFacts, present?: XmlElement): string[] => {
+      const membership = planClusterMembership(given);
+      assert.equal(membership.kind, 'planned');
+      const { wanted } = planCibFragments(membership, undefined, present, false);
+      return wanted.flatMap(({ xml }) => /"cluster-recheck-interval" value="(\w+)"/.exec(xml)?.[1] ?? []);
+    };
+    const own = await parseXml(
+      AGENT_RESOURCES_XML.replace('"load-threshold" value="0%"', '"cluster-recheck-interval" value="2min"'),
+    );
+    assert.deepEqual(intervalsOf(fresh), ['30s']);
+    assert.deepEqual(intervalsOf(fresh, own), []);
+    assert.deepEqual(intervalsOf(facts({ h1: {}, h2: {} })), []);
+  });
+
   it('gets the notifications back when a hook removes the last remote node', async () => {
     const connection = '<primitive id="h3" class="ocf" provider="pacemaker" type="remote"/></resources>';
     const present = await parseXml(AGENT_RESOURCES_XML.replace('</resources>', connection));
