@@ -59,7 +59,8 @@ drill(
   async ({ lab, client, master, third }) => {
     // Without the stop, systemd would start both again after a second.
     await lab.exec(third, 'pkill -KILL "^(corosync|pacemaker)"; systemctl stop pacemaker corosync');
-    await waitForStatus(lab, /its fencing is held back for a node that still answered/);
+    await waitForHold(lab, master, third, 'answers');
+    await waitForStatus(lab, /GNH391 .* is fenced unless it returns soon/);
     await lab.exec(third, 'systemctl start corosync pacemaker');
     await waitUntilHealthy(lab);
     await waitForOutput(
