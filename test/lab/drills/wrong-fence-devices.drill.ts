@@ -115,9 +115,15 @@ drill(
     await client.waitUntilHeard('shop', { timeoutMs: 300_000 });
 
     await bootAndReadmit(lab, master);
-    const { stdout: log } = await lab.exec(master, 'journalctl --identifier ganeti-shutdown');
+    const { stdout: log } = await lab.exec(master, 'journalctl --identifier ganeti-shutdown -o short-unix');
     assert.match(log, /this node goes down: it is being fenced/);
-    assert.doesNotMatch(log, /the shutdown waits|may outlast/);
+    assert.doesNotMatch(log, /may outlast/);
+
+    // systemd acts a moment after the request, so the program may still log its next step.
+    const request = /^([\d.]+) .*this node switches itself off/m.exec(log) ?? assert.fail(log);
+    assert.doesNotMatch(log.slice(0, request.index), /the shutdown waits/);
+    const off = readTimeline(lab).findLast(({ host, event }) => host === master && event === 'power-off');
+    assert.ok(Math.abs((off?.t ?? 0) - Number(request[1])) < 5, 'the host is off right after its request');
     return { fenced: [master], offlined: [master] };
   },
 );
