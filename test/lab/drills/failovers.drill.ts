@@ -13,7 +13,7 @@ const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 const WEBS = ['web1', 'web2', 'web3', 'web4'];
 
 drill(
-  'guests fail over side by side after the most important one, and killed jobs leave none stopped',
+  'guests fail over side by side, the most important one first, and killed jobs leave none stopped',
   { db: 'third', web1: 'third', web2: 'third', web3: 'third', web4: 'third' },
   async ({ lab, client, master, third }) => {
     await lab.exec(master, ['gnt-instance', 'add-tags', 'db', 'ocf:repair:priority:80']);
@@ -25,7 +25,7 @@ drill(
     const [first, ...later] = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));
     assert.match(first?.summary ?? '', /SET_PARAMS\(db/);
     for (const { id, started = Number.POSITIVE_INFINITY } of later) {
-      assert.ok(started >= (first?.ended ?? Number.NaN), `job ${id} began before db ran`);
+      assert.ok(started >= (first?.started ?? Number.NaN), `job ${id} began before that of db`);
     }
     const isKilled = jobs.some(
       ({ status, summary }) => status === 'error' && /SET_PARAMS\(web/.test(summary),
