@@ -167,13 +167,13 @@ function listHarepSuspensions(
 
 /** Returns why the master role cannot leave this node. Once it is leaving, only the lack of a successor counts. */
 async function findRoleObstacle(
-  { env, ssconf, isShutdown }: NodeMaintenanceSession,
+  { env, ssconf }: NodeMaintenanceSession,
   { standby }: NodeUnderMaintenance,
 ): Promise<HandoverObstacle | undefined> {
   const facts = await observeHandover(env, ssconf);
   const request = { reason: 'standby', awaits: 'all-jobs' } as const;
 
-  const decision = standby || isShutdown ? listCandidates(facts, request) : decideHandover(facts, request);
+  const decision = standby ? listCandidates(facts, request) : decideHandover(facts, request);
   return 'text' in decision ? decision : undefined;
 }
 

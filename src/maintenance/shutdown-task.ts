@@ -10,7 +10,7 @@ import type { Env } from '../env/env.ts';
 import { withLock } from '../env/lock.ts';
 import { MAINTENANCE_LOCK_FILE } from '../env/paths.ts';
 import { queryClusterInventory } from '../ganeti/instances.ts';
-import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
+import { readClusterTags, readMasterNode, readNodeList } from '../ganeti/ssconf.ts';
 import { SHUTDOWN_ALLOWED_ATTRIBUTE, SHUTTING_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { readPermissionContextFromTags } from '../permissions/guard.ts';
@@ -174,6 +174,7 @@ export class NodeShutdownTask implements PeriodicTask<RepairSnapshot> {
         name,
         pacemaker,
         isWaiting: pacemaker !== undefined && isWaiting(pacemaker),
+        isMaster: name === readMasterNode(env.files).value,
         isHealthy: isNodeHealthyMember(state),
         maintainedBy: findMaintenanceOrigin(tags),
         hasGuests: running.some(({ primary }) => primary === name),

@@ -8,6 +8,7 @@ const LOG_PATHS = [
   'var/log/pacemaker/pacemaker.log',
   'var/log/corosync/corosync.log',
   'var/log/ganeti',
+  'var/log/ganeti-ha',
   'var/log/journal',
   'var/lib/ganeti-ha',
 ];

@@ -141,6 +141,7 @@ export interface NodeShutdownState {
   readonly name: string;
   /** Whether the node is shutting down, and waits until the master has migrated its instances. */
   readonly isWaiting: boolean;
+  readonly isMaster: boolean;
   /** Whether the node is a member, and not in standby. */
   readonly isHealthy: boolean;
   /** Who began the node's maintenance, or undefined if it is not in maintenance. */
@@ -165,6 +166,9 @@ export interface ShutdownAction {
  * an administrator has begun is continued if guests remain, but is never ended.
  * Scenario: `a-plain-reboot-does-not-end-the-maintenance-of-an-administrator`.
  * Scenario: `a-reboot-during-an-unfinished-maintenance-migrates-the-rest`.
+ *
+ * A master that goes down is emptied by its successor. Its own steps can fail at any moment of the handover, and a
+ * failure would let the node shut its guests down.
  */
 export function planShutdownActions(
   nodes: readonly NodeShutdownState[],
@@ -177,10 +181,10 @@ export function planShutdownActions(
     if (isBack && !isPaused) duties.push({ node: name, kind: 'off' });
   }
 
-  for (const { name, isWaiting, maintainedBy, hasGuests } of nodes) {
+  for (const { name, isWaiting, isMaster, maintainedBy, hasGuests } of nodes) {
     const isEmptiedByPerson = maintainedBy === 'person' && !hasGuests;
     const mayEmpty = !isPaused && !isEmptiedByPerson;
-    if (isWaiting) duties.push({ node: name, kind: mayEmpty ? 'on' : 'release' });
+    if (isWaiting && !(isMaster && mayEmpty)) duties.push({ node: name, kind: mayEmpty ? 'on' : 'release' });
   }
 
   return duties;

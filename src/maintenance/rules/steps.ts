@@ -111,8 +111,7 @@ export function decideEnterMaintenance(facts: MaintenanceFacts): MaintenanceStep
   if (!isInMaintenance(node.tags) || needsDrain(facts)) return planMark(facts);
 
   if (node.isMaster) {
-    const isRoleMoving = node.standby || isShutdown;
-    if (isRoleMoving) return { kind: 'wait', text: `another node becomes master instead of ${node.name}` };
+    if (node.standby) return { kind: 'wait', text: `another node becomes master instead of ${node.name}` };
     return { kind: 'standby', text: `Putting ${node.name} in standby, which moves the master role` };
   }
 

@@ -1,7 +1,7 @@
-// Tests what a node waits for before it goes down, which DRBD devices it gives up, and when it skips its shutdown.
+// Tests the rules for a node that goes down: what it waits for, what it gives up, and who empties it.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { describe, it, test } from 'node:test';
 import { parseDevices } from '../../../../src/drbd/rules/device.ts';
 import {
   decideGuestShutdownStep,
@@ -9,6 +9,7 @@ import {
   decideWhetherToAwaitMigrations,
   isImmediatePowerOffDue,
   listDrbdMinorsSafeToDisconnect,
+  planShutdownActions,
   type ShutdownFacts,
 } from '../../../../src/maintenance/rules/shutdown.ts';
 
@@ -93,4 +94,26 @@ test('a silent QEMU is awaited as long as its process exists, but a guest withou
 
   const qemu = { name: 'web', status: 'running', hasRuntime: true };
   assert.equal(decideGuestShutdownStep({ qemu, hasProcess: true, hasAcpi: false }), 'no-acpi');
+});
+
+describe('a master that goes down', () => {
+  const node = {
+    name: 'h1',
+    isWaiting: true,
+    isMaster: true,
+    isHealthy: false,
+    maintainedBy: undefined,
+    hasGuests: true,
+  };
+
+  it('leaves its guests to the next master', () => {
+    assert.deepEqual(planShutdownActions([node], false), []);
+    assert.deepEqual(planShutdownActions([{ ...node, isMaster: false }], false), [
+      { node: 'h1', kind: 'on' },
+    ]);
+  });
+
+  it('waits for no other master during a pause', () => {
+    assert.deepEqual(planShutdownActions([node], true), [{ node: 'h1', kind: 'release' }]);
+  });
 });
