@@ -138,9 +138,15 @@ step('disks that are recreated on other nodes start there', async () => {
   );
   assert.deepEqual(await listHostsAhead(lab), ['h3']);
 
+  // Until the new mirror is listed, a monitor on h3 would list its old copy again: see docs/explanation/limits.md.
+  await runStep(lab, 'h3', 'systemctl stop pacemaker');
   await runStep(lab, 'h2', 'lvremove -f xenvg');
   await run('gnt-instance recreate-disks -n h1:h2 db && gnt-instance startup db && gnt-ha resume --yes');
   await waitForDrbd(lab, 'h1', /ro:Primary\/Secondary ds:UpToDate\/UpToDate/);
+  await waitUntilSucceeds(lab, 'h1', 'crm_attribute --query --name ganeti-ha-drbd-list-h1.lab.test');
+
+  await runStep(lab, 'h3', 'systemctl start pacemaker');
+  await waitUntilHealthy(lab, 180_000);
   await waitForList('current h1 h2');
   assert.equal((await listInstances(lab)).get('db')?.host, 'h1');
 });
