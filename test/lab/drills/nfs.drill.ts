@@ -52,7 +52,7 @@ testInLab(
 );
 
 testInLab(
-  'status warns of a guest whose mount hangs, and a guest that awaits a lease leaves such a node',
+  'status warns of a guest whose mount hangs, and a start that hangs there succeeds once the mount is back',
   () => openCluster({ hosts: 3, snippet: 'setup', storage: 'nfs4', watcher: false }),
   (lab, t) =>
     withGuests(lab, t, { [GUEST]: 'third' }, async ({ client }) => {
@@ -67,9 +67,12 @@ testInLab(
       await waitForStatus(lab, STALE_LOCK, RECOVERY.timeoutMs);
       const [target = assert.fail('no start was tried')] = await listTriedSurvivors(lab);
       await cutMirrors(lab, target);
+      const findStart = () => lab.exec('h1', 'gnt-job list --running | grep INSTANCE_STARTUP');
+      await lab.waitFor('the next start', findStart, RECOVERY.timeoutMs, 2_000);
 
-      assert.notEqual(await client.waitUntilHeard(GUEST, RECOVERY), target);
       await healMirrors(lab, target);
+      assert.equal(await client.waitUntilHeard(GUEST, RECOVERY), target);
+      assert.deepEqual(await listTriedSurvivors(lab), [target]);
     }),
 );
 
