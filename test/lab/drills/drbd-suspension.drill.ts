@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
+import { DRBD_HELPER_PATH, DRBD_POLICY_LOCK_FILE } from '../../../src/env/paths.ts';
 import { qemuStates, waitForTransfer } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { cutCorosync, healCorosync } from '../links.ts';
@@ -29,6 +29,14 @@ async function withoutQuorum(lab: Lab, steps: () => Promise<void>): Promise<void
   await steps();
   await Promise.all(lab.hosts.map((host) => healCorosync(lab, host)));
   await waitUntilHealthy(lab, 180_000);
+}
+
+/** Keeps the monitors of a host from changing its list of copies, by taking their lock in the name of init. */
+async function withFrozenList(lab: Lab, host: string, steps: () => Promise<void>): Promise<void> {
+  const take = `set -C; cut -d ' ' -f 1,22 /proc/1/stat >${DRBD_POLICY_LOCK_FILE}`;
+  await lab.waitFor('the lock of the monitors', () => lab.exec(host, take), 30_000);
+  await steps();
+  await lab.exec(host, ['rm', DRBD_POLICY_LOCK_FILE]);
 }
 
 drill('without quorum a guest waits, says why, and goes on when the quorum is back', async (scene) => {
@@ -75,14 +83,15 @@ drill(
   'a guest waits while only its own node runs Pacemaker, and goes on with a second one',
   async (scene) => {
     const { lab, client, master, primary, secondary } = scene;
-    await lab.exec(master, ['systemctl', 'stop', 'pacemaker'], { timeoutMs: 120_000 });
-    await lab.waitFor(
-      'a new master',
-      async () => ![undefined, master].includes(await lab.ganetiMaster()),
-      90_000,
-    );
-    await lab.kill(secondary);
-    await assertSuspended(scene);
+
+    // The secondary must die before the next monitor, which would let the guest write alone without asking.
+    await withFrozenList(lab, primary, async () => {
+      await lab.exec(master, ['systemctl', 'stop', 'pacemaker'], { timeoutMs: 120_000 });
+      const hasMoved = async () => ![undefined, master].includes(await lab.ganetiMaster());
+      await lab.waitFor('a new master', hasMoved, 90_000);
+      await lab.kill(secondary);
+      await assertSuspended(scene);
+    });
     await waitForLocalStatus(lab, primary, new RegExp(`GNH438 .*Pacemaker does not run on ${master}`));
     await lab.exec(master, ['systemctl', 'start', 'pacemaker']);
     await waitUntilWritesAlone(scene);
