@@ -9,6 +9,9 @@ import { runScript, waitForHealth } from './without-pcs.ts';
 
 const step = everydayStepsOn();
 
+/** On a busy machine the whole cluster stays stopped for two runs of cron, which then report that. */
+const STOPS_CLUSTER = { sends: /: no master$/ };
+
 async function stop(lab: Lab, ...hosts: readonly string[]): Promise<void> {
   await Promise.all(hosts.map((host) => runScript(lab, host, 'systemctl stop pacemaker corosync')));
 }
@@ -31,20 +34,28 @@ step('Flip, Restart and RestartOnebyOne: each node stops and starts in turn', as
   }
 });
 
-step('SimulStop and SimulStart: all nodes stop and start together', async ({ lab }) => {
-  await stop(lab, ...lab.hosts);
-  await start(lab, ...lab.hosts);
-  await waitForCluster(lab);
-});
+step(
+  'SimulStop and SimulStart: all nodes stop and start together',
+  async ({ lab }) => {
+    await stop(lab, ...lab.hosts);
+    await start(lab, ...lab.hosts);
+    await waitForCluster(lab);
+  },
+  STOPS_CLUSTER,
+);
 
-step('StopOnebyOne, PartialStart and StartOnebyOne: the nodes stop and start in turn', async ({ lab }) => {
-  for (const host of lab.hosts) await stop(lab, host);
-  await start(lab, 'h2');
-  await lab.waitFor('the controller of h2', () => lab.exec('h2', 'crmadmin --status h2'), 30_000);
-  await stop(lab, 'h2');
-  for (const host of lab.hosts) await start(lab, host);
-  await waitForCluster(lab);
-});
+step(
+  'StopOnebyOne, PartialStart and StartOnebyOne: the nodes stop and start in turn',
+  async ({ lab }) => {
+    for (const host of lab.hosts) await stop(lab, host);
+    await start(lab, 'h2');
+    await lab.waitFor('the controller of h2', () => lab.exec('h2', 'crmadmin --status h2'), 30_000);
+    await stop(lab, 'h2');
+    for (const host of lab.hosts) await start(lab, host);
+    await waitForCluster(lab);
+  },
+  STOPS_CLUSTER,
+);
 
 step('NearQuorumPoint: a node stops while another starts', async ({ lab }) => {
   await stop(lab, 'h3');
