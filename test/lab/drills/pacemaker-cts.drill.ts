@@ -9,8 +9,11 @@ import { runScript, waitForHealth } from './without-pcs.ts';
 
 const step = everydayStepsOn();
 
-/** On a busy machine the whole cluster stays stopped for two runs of cron, which then report that. */
-const STOPS_CLUSTER = { sends: /: no master$/ };
+/**
+ * These steps stop nodes without a maintenance. That is rightly reported if it lasts or recurs for about a minute,
+ * which depends on the load of the machine.
+ */
+const STOPS_NODES = { sends: /: (no master|no quorum|a node is not in the cluster)$/ };
 
 async function stop(lab: Lab, ...hosts: readonly string[]): Promise<void> {
   await Promise.all(hosts.map((host) => runScript(lab, host, 'systemctl stop pacemaker corosync')));
@@ -25,14 +28,18 @@ async function waitForCluster(lab: Lab): Promise<void> {
   await waitForResources(lab);
 }
 
-step('Flip, Restart and RestartOnebyOne: each node stops and starts in turn', async ({ lab }) => {
-  for (const host of lab.hosts) {
-    await stop(lab, host);
-    await start(lab, host);
-    await waitForCluster(lab);
-    await waitForHealth(lab, lab.hosts);
-  }
-});
+step(
+  'Flip, Restart and RestartOnebyOne: each node stops and starts in turn',
+  async ({ lab }) => {
+    for (const host of lab.hosts) {
+      await stop(lab, host);
+      await start(lab, host);
+      await waitForCluster(lab);
+      await waitForHealth(lab, lab.hosts);
+    }
+  },
+  STOPS_NODES,
+);
 
 step(
   'SimulStop and SimulStart: all nodes stop and start together',
@@ -41,7 +48,7 @@ step(
     await start(lab, ...lab.hosts);
     await waitForCluster(lab);
   },
-  STOPS_CLUSTER,
+  STOPS_NODES,
 );
 
 step(
@@ -54,15 +61,19 @@ step(
     for (const host of lab.hosts) await start(lab, host);
     await waitForCluster(lab);
   },
-  STOPS_CLUSTER,
+  STOPS_NODES,
 );
 
-step('NearQuorumPoint: a node stops while another starts', async ({ lab }) => {
-  await stop(lab, 'h3');
-  await Promise.all([stop(lab, 'h1'), start(lab, 'h3')]);
-  await start(lab, 'h1');
-  await waitForCluster(lab);
-});
+step(
+  'NearQuorumPoint: a node stops while another starts',
+  async ({ lab }) => {
+    await stop(lab, 'h3');
+    await Promise.all([stop(lab, 'h1'), start(lab, 'h3')]);
+    await start(lab, 'h1');
+    await waitForCluster(lab);
+  },
+  STOPS_NODES,
+);
 
 step('Standby: the master goes into standby and returns', async ({ lab, master }) => {
   await runScript(lab, master, `crm_attribute -N ${master} -n standby -v on && crm_resource --wait`);
@@ -109,4 +120,5 @@ step(
     await runScript(lab, master, 'crm_attribute -t rsc_defaults -n is-managed -D && crm_resource --wait');
     assert.equal(await runScript(lab, master, 'pgrep -o ganeti-luxid'), luxid);
   },
+  STOPS_NODES,
 );
