@@ -80,13 +80,24 @@ async function setUpHighAvailability(): Promise<void> {
 
   console.log('running gnt-ha setup');
   await Promise.all([
-    isEmulated ? runSetup(lab).catch(reportFailedCheck) : runSetup(lab),
+    isEmulated ? runSetupPatiently().catch(reportFailedCheck) : runSetup(lab),
     lab.exec('h1', ['/etc/lab/slow-down.sh'], { timeoutMs: 400_000 }),
   ]);
 
   const queryStatus = () => lab.exec('h1', ['gnt-ha', 'status']);
   const status = await lab.waitFor('a healthy cluster', queryStatus, 60_000, 3_000);
   console.log(status.stdout);
+}
+
+/** Repeats setup, as it advises, if a slow monitor has held the lock of the DRBD devices for longer than it waits. */
+async function runSetupPatiently(attempts = 3): Promise<void> {
+  try {
+    await runSetup(lab);
+  } catch (error) {
+    const wasLocked = error instanceof CommandFailed && error.message.includes('another process still works');
+    if (!wasLocked || attempts === 1) throw error;
+    await runSetupPatiently(attempts - 1);
+  }
 }
 
 /**
