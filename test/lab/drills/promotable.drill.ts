@@ -22,10 +22,13 @@ const { drill: drillWithoutScenario } = drillsOn({ ...PROMOTABLE, hasScenarios: 
 
 const SIMULATED = { resource: 'ganeti-master', reason: 'GNH009' };
 
+/** The job must outlast the start of the switchover, for which pcs alone needs 15 s on a busy machine. */
+const JOB_SECONDS = 60;
+
 drill('a switchover waits for the running job and refuses new jobs', async ({ lab, mark, check }) => {
   const old = await masterOf(lab);
   const target = await notMaster(lab);
-  const job = await submitDelay(lab, old, 20);
+  const job = await submitDelay(lab, old, JOB_SECONDS);
   await lab.exec(old, `pcs resource move ganeti-master-clone ${target} --promoted >/root/moved 2>&1 &`);
   await lab.waitFor(
     'the queue drained',
