@@ -35,8 +35,11 @@ async function withoutQuorum(lab: Lab, steps: () => Promise<void>): Promise<void
 async function withFrozenList(lab: Lab, host: string, steps: () => Promise<void>): Promise<void> {
   const take = `set -C; cut -d ' ' -f 1,22 /proc/1/stat >${DRBD_POLICY_LOCK_FILE}`;
   await lab.waitFor('the lock of the monitors', () => lab.exec(host, take), 30_000);
-  await steps();
-  await lab.exec(host, ['rm', DRBD_POLICY_LOCK_FILE]);
+  try {
+    await steps();
+  } finally {
+    await lab.exec(host, ['rm', DRBD_POLICY_LOCK_FILE]);
+  }
 }
 
 drill('without quorum a guest waits, says why, and goes on when the quorum is back', async (scene) => {
