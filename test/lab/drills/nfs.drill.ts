@@ -24,6 +24,9 @@ const RECOVERY = { timeoutMs: 300_000 };
 /** A time in which any lease of the server would have ended. */
 const LONGER_THAN_A_LEASE_MS = 120_000;
 
+/** A time in which a start that only meets the dead node's lock would have failed. */
+const LONGER_THAN_A_START_MS = 30_000;
+
 /** What `gnt-ha check` says about the guest, should the victim die. */
 interface Prediction {
   readonly protection: string;
@@ -67,8 +70,7 @@ testInLab(
       await waitForStatus(lab, STALE_LOCK, RECOVERY.timeoutMs);
       const [target = assert.fail('no start was tried')] = await listTriedSurvivors(lab);
       await cutMirrors(lab, target);
-      const findStart = () => lab.exec('h1', 'gnt-job list --running | grep INSTANCE_STARTUP');
-      await lab.waitFor('the next start', findStart, RECOVERY.timeoutMs, 2_000);
+      await lab.waitFor('a start that hangs', () => findHangingStart(lab), RECOVERY.timeoutMs, 2_000);
 
       await healMirrors(lab, target);
       assert.equal(await client.waitUntilHeard(GUEST, RECOVERY), target);
@@ -149,4 +151,14 @@ async function mountWith(lab: Lab, host: string, option: string): Promise<void> 
 async function readMountLine(lab: Lab, host: string): Promise<string> {
   const { stdout } = await lab.exec(host, ['cat', '/proc/mounts']);
   return stdout.split('\n').find((line) => line.includes(NFS_MOUNT_POINT)) ?? '';
+}
+
+/** Succeeds if a start is running, and the same job still runs much later. */
+async function findHangingStart(lab: Lab): Promise<true | NotYet> {
+  const listStarts = 'gnt-job list --running --no-headers -o id,summary | grep INSTANCE_STARTUP';
+  const { stdout: earlier } = await lab.exec('h1', listStarts);
+  await sleep(LONGER_THAN_A_START_MS);
+  const { stdout: later } = await lab.exec('h1', listStarts);
+
+  return later === earlier || new NotYet(`the start has ended: ${earlier}`);
 }
