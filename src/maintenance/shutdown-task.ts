@@ -167,6 +167,7 @@ export class NodeShutdownTask implements PeriodicTask<RepairSnapshot> {
     if (!hasQuorum(cluster) || configured.kind !== 'ok') return undefined;
 
     const running = configured.value.instances.filter(({ adminState }) => adminState === 'up');
+    const master = readMasterNode(env.files).value;
     const nodes = configured.value.nodes.map(({ name, tags = [] }): ObservedShutdownNode => {
       const state = findNode(cluster, name);
       const { pacemaker } = state;
@@ -174,7 +175,7 @@ export class NodeShutdownTask implements PeriodicTask<RepairSnapshot> {
         name,
         pacemaker,
         isWaiting: pacemaker !== undefined && isWaiting(pacemaker),
-        isMaster: name === readMasterNode(env.files).value,
+        isMaster: name === master,
         isHealthy: isNodeHealthyMember(state),
         maintainedBy: findMaintenanceOrigin(tags),
         hasGuests: running.some(({ primary }) => primary === name),
