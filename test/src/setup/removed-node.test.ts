@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import type { Command, CommandOutcome, Env } from '../../../src/env/env.ts';
-import { BMC_PASSWORD_FILE, SETUP_LOG_FILE } from '../../../src/env/paths.ts';
+import { BMC_PASSWORD_FILE, SETTINGS_DIR, SETUP_LOG_FILE } from '../../../src/env/paths.ts';
 import { createRealFiles } from '../../../src/env/real.ts';
 import { ssconfPath } from '../../../src/ganeti/ssconf.ts';
 import { COROSYNC_CONF_FILE, WRITTEN_BY_SETUP_HEADER } from '../../../src/pacemaker/corosync-conf.ts';
@@ -37,19 +37,25 @@ const MEMBER_FILES = { [COROSYNC_CONF_FILE]: WRITTEN_BY_SETUP_HEADER, [BMC_PASSW
 /** The shell finds no other program, so it cannot stop a service of the machine that runs the test. */
 const PROGRAMS = ['sh', 'date', 'rm', 'setsid'];
 
-/** Runs the hook on a node with these files, where every program but the shell hangs until its time limit. */
+/**
+ * Runs the hook on a node with these files, where every program but the shell hangs until its time limit.
+ * Returns the node's files, and for each such program whether the BMC password existed when it began.
+ */
 async function runHookWhilePacemakerHangs(t: TestContext, nodename: string, texts: Record<string, string>) {
   const root = mkdtempSync(join(tmpdir(), 'ganeti-ha-removed-'));
   t.after(() => rmSync(root, { recursive: true }));
   for (const program of PROGRAMS) symlinkSync(`/usr/bin/${program}`, join(root, program));
+  mkdirSync(join(root, SETTINGS_DIR), { recursive: true });
 
   const files = createRealFiles(root);
   for (const [key, text] of Object.entries(SSCONF)) files.write(ssconfPath(key), text);
   for (const [path, text] of Object.entries({ ...texts, [SETUP_LOG_FILE]: '' })) files.write(path, text);
 
   let elapsedMs = 0;
+  const passwordAtQuestions: string[] = [];
   const run = async ({ program, args, timeoutMs }: Command): Promise<CommandOutcome> => {
     if (program !== 'sh') {
+      passwordAtQuestions.push(files.read(BMC_PASSWORD_FILE).kind);
       elapsedMs += timeoutMs;
       return { kind: 'timed-out', stdout: '', stderr: '', durationMs: timeoutMs };
     }
@@ -65,20 +71,25 @@ async function runHookWhilePacemakerHangs(t: TestContext, nodename: string, text
   const clock = { now: () => elapsedMs, monotonic: () => elapsedMs };
   const env = { files, run, clock, vars: REMOVAL_OF_H3, host: { nodename } };
   await runNodeChangeHook(env as unknown as Env, '1');
-  return files;
+  return { files, passwordAtQuestions };
 }
 
 it('a removed member deletes the BMC password although Pacemaker hangs', async (t) => {
-  const files = await runHookWhilePacemakerHangs(t, 'h3.lab.test', MEMBER_FILES);
+  const { files } = await runHookWhilePacemakerHangs(t, 'h3.lab.test', MEMBER_FILES);
   assert.equal(files.read(BMC_PASSWORD_FILE).kind, 'missing');
 });
 
+it('a removed member deletes the BMC password before it waits for Pacemaker', async (t) => {
+  const { passwordAtQuestions } = await runHookWhilePacemakerHangs(t, 'h3.lab.test', MEMBER_FILES);
+  assert.equal(passwordAtQuestions[0], 'missing');
+});
+
 it('a removed remote node deletes its key although Pacemaker hangs', async (t) => {
-  const files = await runHookWhilePacemakerHangs(t, 'h3.lab.test', { [REMOTE_KEY_FILE]: 'secret' });
+  const { files } = await runHookWhilePacemakerHangs(t, 'h3.lab.test', { [REMOTE_KEY_FILE]: 'secret' });
   assert.equal(files.read(REMOTE_KEY_FILE).kind, 'missing');
 });
 
 it('a member that stays keeps the BMC password', async (t) => {
-  const files = await runHookWhilePacemakerHangs(t, 'h2.lab.test', MEMBER_FILES);
+  const { files } = await runHookWhilePacemakerHangs(t, 'h2.lab.test', MEMBER_FILES);
   assert.equal(files.read(BMC_PASSWORD_FILE).kind, 'ok');
 });
