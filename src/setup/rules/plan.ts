@@ -1,6 +1,6 @@
 // Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
-import { CIB_SECRETS_DIR, DOCS_DIR } from '../../env/paths.ts';
+import { DOCS_DIR } from '../../env/paths.ts';
 import { redactCibSecrets } from '../../fencing/rules.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import {
@@ -17,7 +17,14 @@ import {
   readMembersIfWrittenBySetup,
 } from './corosync.ts';
 import { hasChangedStartupSettings } from './corosync-reload.ts';
-import type { HostReport, MembershipPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
+import {
+  FENCE_SECRET_GLOBS,
+  type HostReport,
+  type MembershipPlan,
+  type SetupFacts,
+  type SetupNode,
+  type SetupStep,
+} from './facts.ts';
 import {
   findQdeviceObstacle,
   planQdevice,
@@ -374,7 +381,7 @@ export function buildLeaveClusterCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
     ? 'for unit in sbd corosync-qdevice; do systemctl disable $unit 2>/dev/null; done; systemctl disable --now pacemaker corosync'
     : buildClusterStopCommand(false);
-  return `${stop} && rm -f ${COROSYNC_CONF_FILE} ${COROSYNC_KEY_FILE} ${REMOTE_KEY_FILE} ${QDEVICE_CA_FILE} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib* ${CIB_SECRETS_DIR}/fence-*/* ${CIB_SECRETS_DIR}/fence2-*/*`;
+  return `${stop} && rm -f ${COROSYNC_CONF_FILE} ${COROSYNC_KEY_FILE} ${REMOTE_KEY_FILE} ${QDEVICE_CA_FILE} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib* ${FENCE_SECRET_GLOBS}`;
 }
 
 interface MembersPlan {

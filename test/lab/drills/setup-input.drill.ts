@@ -1,7 +1,7 @@
 // What setup does with a damaged file, with the first arming, and with the secret options of a fence device.
 
 import assert from 'node:assert/strict';
-import { CIB_SECRETS_DIR, SETUP_YAML_FILE } from '../../../src/env/paths.ts';
+import { CIB_SECRETS_DIR, SETTINGS_DIR, SETUP_YAML_FILE } from '../../../src/env/paths.ts';
 import { COROSYNC_CONF_FILE } from '../../../src/pacemaker/corosync-conf.ts';
 import { removePacemakerCluster } from '../configure.ts';
 import { APC_PACKAGE, addApcStrip, addTokenAgent } from '../fencing/hardware.ts';
@@ -113,6 +113,17 @@ async function fenceWithNewSecret(lab: Lab): Promise<void> {
   }
 }
 
+/** With h3 dead, h2 has to stay in Pacemaker, because h1 would lose its quorum. */
+async function removeMemberThatCannotLeave(lab: Lab): Promise<void> {
+  await run(lab, 'gnt-node remove --reason=ha-force h2');
+
+  const search = `grep -rq last-token ${SETTINGS_DIR} ${CIB_SECRETS_DIR}`;
+  await run(lab, `timeout 30 sh -c 'while ${search}; do sleep 1; done'`, 0, 'h2');
+  await run(lab, 'pidof pacemakerd', 0, 'h2');
+  await run(lab, search, 0, 'h1');
+  assert.deepEqual(await lab.hostsOn(), ['h1', 'h2']);
+}
+
 const STEPS = [
   ['the first arming sets the repair policy, also after observe mode', armAfterObserving],
   ['a broken corosync.conf is refused and reaches no node', breakCorosyncConf],
@@ -120,6 +131,7 @@ const STEPS = [
   ['fence_apc logs in by ssh', tryApcStrip],
   ["a secret that an earlier version has put into Pacemaker's configuration is taken out", hideOldSecret],
   ['a changed secret option fences a node, and is neither in the CIB nor in a log', fenceWithNewSecret],
+  ['a removed member that cannot leave Pacemaker deletes the secret option', removeMemberThatCannotLeave],
 ] as const;
 
 testInLab(

@@ -7,7 +7,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import type { Command, CommandOutcome, Env } from '../../../src/env/env.ts';
-import { BMC_PASSWORD_FILE, SETTINGS_DIR, SETUP_LOG_FILE } from '../../../src/env/paths.ts';
+import {
+  BMC_PASSWORD_FILE,
+  CIB_SECRETS_DIR,
+  FENCE_OPTIONS_FILE,
+  LAST_APPLIED_SETUP_FILE,
+  SECOND_FENCE_OPTIONS_FILE,
+  SETTINGS_DIR,
+  SETUP_LOG_FILE,
+} from '../../../src/env/paths.ts';
 import { createRealFiles } from '../../../src/env/real.ts';
 import { ssconfPath } from '../../../src/ganeti/ssconf.ts';
 import { COROSYNC_CONF_FILE, WRITTEN_BY_SETUP_HEADER } from '../../../src/pacemaker/corosync-conf.ts';
@@ -82,6 +90,37 @@ it('a removed member deletes the BMC password although Pacemaker hangs', async (
 it('a removed member deletes the BMC password before it waits for Pacemaker', async (t) => {
   const { passwordAtQuestions } = await runHookWhilePacemakerHangs(t, 'h3.lab.test', MEMBER_FILES);
   assert.equal(passwordAtQuestions[0], 'missing');
+});
+
+for (const [optionsFile, device] of [
+  [FENCE_OPTIONS_FILE, 'fence-h1'],
+  [SECOND_FENCE_OPTIONS_FILE, 'fence2-h1-1'],
+] as const) {
+  it(`a removed member that cannot leave Pacemaker deletes the secret options of ${device}`, async (t) => {
+    const folder = `${CIB_SECRETS_DIR}/${device}`;
+    const { files } = await runHookWhilePacemakerHangs(t, 'h3.lab.test', {
+      ...MEMBER_FILES,
+      [optionsFile]: 'token=secret',
+      [`${folder}/token`]: 'secret',
+      [`${folder}/token.sign`]: 'hash',
+    });
+    assert.deepEqual(files.list(folder), []);
+  });
+}
+
+it('a removed member without an options-file keeps what an administrator has stored with cibsecret', async (t) => {
+  const secret = `${CIB_SECRETS_DIR}/fence-h1/token`;
+  const { files } = await runHookWhilePacemakerHangs(t, 'h3.lab.test', {
+    ...MEMBER_FILES,
+    [secret]: 'secret',
+  });
+  assert.equal(files.read(secret).kind, 'ok');
+});
+
+it("a removed member deletes the backups of setup's record, which have the hashes of the passwords", async (t) => {
+  const backup = `${LAST_APPLIED_SETUP_FILE}.kept-1`;
+  const { files } = await runHookWhilePacemakerHangs(t, 'h3.lab.test', { ...MEMBER_FILES, [backup]: 'hash' });
+  assert.equal(files.read(backup).kind, 'missing');
 });
 
 it('a removed remote node deletes its key although Pacemaker hangs', async (t) => {
