@@ -58,6 +58,8 @@ const WAIT_MS = {
    * that the job's second run announces the problem.
    */
   problem: 45_000,
+  /** How long a failed diagnosis must last. A single one is shown for a minute, until the node is asked again. */
+  diagnosis: 105_000,
   /** How long a problem may disappear and still count as the same problem. */
   gap: 50_000,
   /**
@@ -155,9 +157,10 @@ function updateTimes(
   const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, facts));
 
   // A flapping problem keeps its original start time across short gaps, so that it eventually lasts long
-  // enough to be announced.
+  // enough to be announced. Planned work causes brief problems of its own, so they do not add up meanwhile.
   // Scenario: `a-problem-that-comes-and-goes-is-told`.
-  const flapping = Object.keys(times.present).filter((key) => {
+  const isPlanned = health.problems.some(createReasonCodeFilter('planned'));
+  const flapping = Object.keys(isPlanned ? {} : times.present).filter((key) => {
     const goneForMs = uptimeMs - (times.gone[key] ?? uptimeMs);
     const isOfRoleMove = OF_EACH_ROLE_MOVE.some((code) => key.startsWith(code));
     return !keys.has(key) && !announced.includes(key) && goneForMs < WAIT_MS.gap && !isOfRoleMove;
@@ -183,6 +186,7 @@ function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, n
   const isPlanned = problems.some(createReasonCodeFilter('planned'));
   const waitFor = (problem: Problem): number => {
     if (problem.code === Reason.instanceRunsTwice) return 0;
+    if (problem.code === Reason.diagnosisFailed) return WAIT_MS.diagnosis;
     return isPlanned && createReasonCodeFilter('planned', 'follows-plan')(problem)
       ? WAIT_MS.planned
       : WAIT_MS.problem;

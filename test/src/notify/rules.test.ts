@@ -112,6 +112,34 @@ describe('messages about problems:', () => {
       '',
     ],
     [
+      'a short problem before renew-crypto and another after it make none',
+      [
+        [20, degraded('GNH202')],
+        [40, degraded('GNH398')],
+        [20, degraded('GNH202')],
+        [600, HEALTHY],
+      ],
+      '',
+    ],
+    [
+      'a problem that comes and goes without planned work is told',
+      [
+        [20, degraded('GNH202')],
+        [40, HEALTHY],
+        [20, degraded('GNH202')],
+      ],
+      'attention',
+    ],
+    [
+      'one missed diagnosis, which is shown until the next one, makes none',
+      [
+        [80, degraded('GNH421')],
+        [600, HEALTHY],
+      ],
+      '',
+    ],
+    ['a node that misses each diagnosis is told', [[140, degraded('GNH421')]], 'attention'],
+    [
       'a problem that renew-crypto hides is not resolved',
       [
         [120, degraded('GNH202')],
