@@ -243,7 +243,12 @@ export function findAwaitedJob(
   if (hasUnlistedJob && sparesJobs && reason === 'fault') return 'a job has to end';
   if (awaits === 'no-job') return undefined;
 
-  const job = jobs.find((other) => other.status !== 'queued' && (awaits === 'all-jobs' || !isBackup(other)));
+  // A job that waits for locks has not begun its step, and may wait as long as a backup runs.
+  const hasBackup = jobs.some((other) => other.status === 'running' && isBackup(other));
+  const isAwaited = (other: (typeof jobs)[number]): boolean =>
+    awaits === 'all-jobs' || !(isBackup(other) || (hasBackup && other.status === 'waiting'));
+
+  const job = jobs.find((other) => other.status !== 'queued' && isAwaited(other));
   return job && `job ${job.id} has to end`;
 }
 

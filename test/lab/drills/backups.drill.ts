@@ -130,8 +130,10 @@ drill(
 );
 
 const ROLE_MOVES: Readonly<Record<string, (scene: GuestDrillContext) => Promise<unknown>>> = {
-  // The handover waits for the backup until another guest crashes.
+  // The handover waits for the backup until another guest crashes. Ganeti's watcher submits such a start if
+  // it runs just after the backup has stopped the guest.
   'a full /run': async ({ lab, master, third }) => {
+    await lab.exec(master, 'gnt-instance startup --submit shop');
     await lab.exec(master, FILL_RUN);
     await waitForStatus(lab, /GNH451 .*job \d+ has to end/);
     await killQemu(lab, third, 'web');

@@ -117,3 +117,17 @@ test('a master is fenced only if it has asked for that 30 s ago, and is still cu
   assert.equal(isDue({ ...sick('network'), ...tried(30, 'move:12') }), false);
   assert.equal(isDue(tried(30, 'fence')), false);
 });
+
+test('a handover that does not wait for a backup does not wait for a job behind it either', () => {
+  const decideWith = (...jobs: NonNullable<HandoverFacts['jobs']>) =>
+    decideHandover(handoverFacts({ a: sick('/run'), b: {}, c: {} }, { jobs }), {
+      reason: 'fault',
+      awaits: 'all-but-backups',
+    }).kind;
+  const backup = { id: 1, status: 'running', summary: ['BACKUP_EXPORT(shop)'] } as const;
+  const start = { id: 2, status: 'waiting', summary: ['INSTANCE_STARTUP(shop)'] } as const;
+
+  assert.equal(decideWith(backup, start), 'move');
+  assert.equal(decideWith(backup, { ...start, status: 'running' }), 'wait');
+  assert.equal(decideWith(start), 'wait');
+});
