@@ -8,7 +8,7 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { projectDir } from '../paths.ts';
 import { receiversOn } from '../receivers.ts';
-import { changeResyncRate } from '../storage/storage.ts';
+import { changeResyncRate, waitForDrbd } from '../storage/storage.ts';
 import { setOnline } from './drill-lab.ts';
 import { everydayStepsOn } from './everyday-lab.ts';
 import { readStatus } from './setup-assertions.ts';
@@ -47,10 +47,15 @@ function waitForOnlyProblem(lab: Lab, master: string, code: string): ReturnType<
 }
 
 step('replace-disks is planned work: status names its job, and gives no remedy', async ({ lab, master }) => {
-  await changeResyncRate(lab, 'h2', 250);
+  // The new disk of h2 gets DRBD's default rate, so h1 holds the resync back until that rate is lowered.
+  await runScript(lab, 'h1', 'drbdsetup pause-sync 0');
   const job = (await runScript(lab, master, 'gnt-instance replace-disks --submit --print-jobid -s db')).split(
     '\n',
   )[0];
+  await waitForDrbd(lab, 'h2', /cs:PausedSyncT/, 120_000);
+  await changeResyncRate(lab, 'h2', 250);
+  await runScript(lab, 'h1', 'drbdsetup resume-sync 0');
+
   const [problem] = (await waitForOnlyProblem(lab, master, 'GNH435')).problems;
   assert.match(JSON.stringify(problem), new RegExp(`job ${job} of an administrator`));
   assert.doesNotMatch(JSON.stringify(problem), /gnt-instance|dmesg/);
