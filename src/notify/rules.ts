@@ -146,6 +146,10 @@ function isReportExpected(failure: FailureRecord, { nowMs }: NotificationDecisio
   return failure.notified !== 'recovered' && isOnTime && areAllOffline(failure);
 }
 
+function hasPlannedWork(problems: readonly Problem[]): boolean {
+  return problems.some(createReasonCodeFilter('planned'));
+}
+
 function updateTimes(
   times: ProblemStartAndEndTimes,
   logbook: Logbook,
@@ -159,8 +163,7 @@ function updateTimes(
   // A flapping problem keeps its original start time across short gaps, so that it eventually lasts long
   // enough to be announced. Planned work causes brief problems of its own, so they do not add up meanwhile.
   // Scenario: `a-problem-that-comes-and-goes-is-told`.
-  const isPlanned = health.problems.some(createReasonCodeFilter('planned'));
-  const flapping = Object.keys(isPlanned ? {} : times.present).filter((key) => {
+  const flapping = Object.keys(hasPlannedWork(health.problems) ? {} : times.present).filter((key) => {
     const goneForMs = uptimeMs - (times.gone[key] ?? uptimeMs);
     const isOfRoleMove = OF_EACH_ROLE_MOVE.some((code) => key.startsWith(code));
     return !keys.has(key) && !announced.includes(key) && goneForMs < WAIT_MS.gap && !isOfRoleMove;
@@ -183,7 +186,7 @@ function updateTimes(
  * problems, for example `node h3`.
  */
 function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
-  const isPlanned = problems.some(createReasonCodeFilter('planned'));
+  const isPlanned = hasPlannedWork(problems);
   const waitFor = (problem: Problem): number => {
     if (problem.code === Reason.instanceRunsTwice) return 0;
     if (problem.code === Reason.diagnosisFailed) return WAIT_MS.diagnosis;

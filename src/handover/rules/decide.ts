@@ -163,7 +163,7 @@ function limitAutomaticHandover(
   const { ssconf } = facts;
 
   // Scenario: `a-sick-master-ends-no-backup-that-a-tag-keeps`.
-  const backup = facts.jobs?.find((job) => job.status === 'running' && isBackup(job));
+  const backup = facts.jobs?.find(isRunningBackup);
   if (backup !== undefined && readSetting(ssconf.clusterTags, 'repairs.keep-exports')) {
     return refuse(`a handover would end the backup of job ${backup.id}, which repairs.keep-exports forbids`);
   }
@@ -229,6 +229,10 @@ function isBackup({ summary }: Pick<UnfinishedJob, 'summary'>): boolean {
   return summary.some((text) => text.startsWith('BACKUP_EXPORT'));
 }
 
+function isRunningBackup(job: Pick<UnfinishedJob, 'status' | 'summary'>): boolean {
+  return job.status === 'running' && isBackup(job);
+}
+
 /** Says which job has to end first. Queued jobs are safe, because the next master starts them. */
 export function findAwaitedJob(
   {
@@ -244,7 +248,7 @@ export function findAwaitedJob(
   if (awaits === 'no-job') return undefined;
 
   // A job that waits for locks has not begun its step, and may wait as long as a backup runs.
-  const hasBackup = jobs.some((other) => other.status === 'running' && isBackup(other));
+  const hasBackup = jobs.some(isRunningBackup);
   const isAwaited = (other: (typeof jobs)[number]): boolean =>
     awaits === 'all-jobs' || !(isBackup(other) || (hasBackup && other.status === 'waiting'));
 
